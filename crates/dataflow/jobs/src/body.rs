@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_client::Record;
+use mainstem_client::RecordList;
 use mainstem_protocol::Str;
 
 use crate::job::JobError;
@@ -54,19 +54,19 @@ pub trait Body: Send {
     }
 
     /// Fetches what [`Self::step`] needs for these records, such as their schemas. It must find the same every time.
-    fn prepare(&mut self, _: &[Record]) -> impl Future<Output = Result<(), JobError>> {
+    fn prepare(&mut self, _: &RecordList) -> impl Future<Output = Result<(), JobError>> {
         async { Ok(()) }
     }
 
     /// How many of these prepared records the next step may have, at least one. `inputs` are their topics.
-    fn step_size(&mut self, records: &[Record], _inputs: &BTreeMap<Str, Topic>) -> usize {
+    fn step_size(&mut self, records: &RecordList, _inputs: &BTreeMap<Str, Topic>) -> usize {
         records.len()
     }
 
     /// Processes the records of one transaction. Records of a partition are in the order of their offsets.
     fn step(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         clock: &mut Clock,
         state: &mut State,
         output: &mut Output,

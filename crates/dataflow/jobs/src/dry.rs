@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use mainstem_client::{NewRecord, NewTopic, Record};
+use mainstem_client::{NewRecord, NewTopic, RecordList};
 use mainstem_protocol::Str;
 use tokio::sync::watch;
 
@@ -71,8 +71,8 @@ impl<F: AsyncFnMut()> Log for DryLog<'_, F> {
         self.cluster.set_paused(place, is_paused);
     }
 
-    async fn poll(&mut self, wait: Duration) -> Result<Vec<Record>, LogError> {
-        self.cluster.poll(wait).await
+    async fn poll_list(&mut self, wait: Duration) -> Result<RecordList, LogError> {
+        self.cluster.poll_list(wait).await
     }
 
     fn positions(&self) -> &BTreeMap<Place, i64> {

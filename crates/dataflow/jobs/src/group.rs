@@ -21,7 +21,7 @@ use mainstem_protocol::Str;
 use mainstem_stdx::{OrderedMap, lock};
 use tokio::sync::Notify;
 
-use self::cache::{Batches, Cache};
+use self::cache::Cache;
 use self::schedule::{Joining, Schedule};
 use self::submission::Submission;
 use crate::log::{LogError, Topic};
@@ -58,7 +58,6 @@ struct Shared {
     /// The shortest time between two commits. `None`: it depends on the inputs.
     commit_pause: Option<Duration>,
     board: Mutex<Board>,
-    batches: Mutex<Batches>,
     /// Wakes the driver.
     news: Notify,
 }
@@ -115,7 +114,6 @@ impl Group {
             id,
             commit_pause,
             board: Mutex::default(),
-            batches: Mutex::default(),
             news: Notify::new(),
         }))
     }

@@ -8,7 +8,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use mainstem_client::Record;
+use mainstem_client::{BorrowedRecord, Record};
 use mainstem_protocol::Str;
 use mainstem_protocol::batch::SEAL_OFFSETS;
 
@@ -278,7 +278,9 @@ impl Inputs {
 
     /// Moves the positions back before these records, until the next [`Self::advance`].
     pub(crate) fn hold_back(&mut self, unprocessed: &[Record]) {
-        let held = self.progress(unprocessed).into_iter();
+        let held = self
+            .progress(&mut unprocessed.iter().map(Record::borrowed))
+            .into_iter();
         self.positions
             .extend(held.map(|it| ((it.topic, it.partition), it.next)));
     }
@@ -374,10 +376,13 @@ impl Inputs {
     }
 
     /// The positions before `unprocessed` records, with the ids of their topics.
-    pub(crate) fn progress(&self, unprocessed: &[Record]) -> Vec<Position> {
+    pub(crate) fn progress(
+        &self,
+        unprocessed: &mut dyn Iterator<Item = BorrowedRecord<'_>>,
+    ) -> Vec<Position> {
         let mut first: BTreeMap<(&Str, i32), i64> = BTreeMap::new();
         for record in unprocessed {
-            let place = (&record.topic, record.partition);
+            let place = (record.topic, record.partition);
             first.entry(place).or_insert(record.offset);
         }
         let positions = self.positions.iter().map(|((topic, partition), next)| {

@@ -86,14 +86,14 @@ impl<'a> Intake<'a> {
             let more = async {
                 match may_rest {
                     true => log.rest().await,
-                    false => log.poll(wait).await,
+                    false => log.poll_list(wait).await,
                 }
             };
             let point = async { self.points.as_mut()?.changed().await.ok() };
             let more = tokio::select! {
                 biased;
                 _ = self.wanted.changed(), if records.is_empty() => Vec::new(),
-                more = more => more?,
+                more = more => more?.to_vec(),
                 Some(()) = point, if records.is_empty() => Vec::new(),
             };
             if records.is_empty() {
@@ -141,8 +141,5 @@ impl<'a> Intake<'a> {
 /// Memory that a record takes in a step.
 #[inline]
 pub(crate) fn size(record: &Record) -> usize {
-    let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
-    let headers = record.headers.iter();
-    let headers = headers.map(|header| size_of_val(header) + header.0.len() + length(&header.1));
-    size_of::<Record>() + length(&record.key) + length(&record.value) + headers.sum::<usize>()
+    record.borrowed().memory()
 }

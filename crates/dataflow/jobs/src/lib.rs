@@ -57,6 +57,7 @@ mod threads;
 mod topic_watch;
 mod upstream;
 pub mod worker;
+mod write_buffer;
 
 pub use body::{Body, SamePartitions};
 pub use calls::{Questions, Spent};
@@ -71,7 +72,7 @@ pub use job::{Job, JobError, dead_letter_topic, late_topic};
 pub use ledger::moved::{Bearings, body_key, new_side_topic, new_state_topic};
 pub use log::{ClusterLog, Log, LogError, Offsets, Place, Reopen, Topic, grow_topic};
 pub use memory::{Faults, MemoryClient, MemoryLog};
-pub use output::{Output, OutputRecord, Rejected};
+pub use output::{Output, Rejected};
 pub use progress::Position;
 pub use query::{run, run_dry, run_in};
 pub use retry::Retry;

@@ -22,6 +22,10 @@ pub const SMALL_PLAN_SHARE: usize = 2;
 pub const STEP_THREADS_MAX: usize = 8;
 /// Records, rows or keys that one of them takes at a time. That is about a millisecond of work, which pays for a thread's start.
 pub const PIECE_ROWS: usize = 4096;
+/// The keys and values that wait for a commit share blocks of this size.
+pub const WRITE_BLOCK_BYTES: usize = 64 * 1024;
+/// What a written record counts beyond its key and value: its entries in the output and the cache, and its frame in a batch.
+pub const OUTPUT_RECORD_OVERHEAD: usize = 112;
 /// Records that a commit passes to its producer at once. They should stay in the CPU's cache meanwhile.
 pub const WRITE_CHUNK: usize = 2048;
 /// How long records are gathered for one step.

@@ -1,23 +1,10 @@
 //! What a step writes: records, and dead letters for what it couldn't process.
 
 use bytes::Bytes;
-use mainstem_client::{NewRecord, Record};
-use mainstem_protocol::Str;
+use mainstem_client::{BorrowedRecord, NewRecord, Record};
 
-use crate::limits::OUTPUT_BYTES;
-
-/// A record for a topic.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OutputRecord {
-    pub topic: Str,
-    /// `None`: the hash of the key decides.
-    pub partition: Option<i32>,
-    /// In milliseconds.
-    pub timestamp: i64,
-    pub key: Option<Bytes>,
-    /// `None` deletes the key.
-    pub value: Option<Bytes>,
-}
+use crate::limits::{OUTPUT_BYTES, OUTPUT_RECORD_OVERHEAD};
+use crate::write_buffer::{WriteBuffer, content_bytes};
 
 /// Something that a job couldn't process.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,20 +15,10 @@ pub enum Rejected {
     Row { key: Bytes, cause: String },
 }
 
-/// The records that a step has written, and their memory.
-#[derive(Debug, Default)]
-pub(crate) struct Results {
-    /// In order. Each thread of a step has written some, and joining them would copy every record.
-    pub(crate) pieces: Vec<Vec<OutputRecord>>,
-    pub(crate) bytes: usize,
-}
-
 /// The output of a step. It becomes visible together with the step's state and positions, or not at all.
 #[derive(Debug)]
 pub struct Output {
-    /// The records before `records`.
-    pieces: Vec<Vec<OutputRecord>>,
-    records: Vec<OutputRecord>,
+    records: WriteBuffer,
     rejected: Vec<Rejected>,
     late: Vec<Record>,
     warnings: Vec<String>,
@@ -77,8 +54,7 @@ impl Output {
     /// An output for a limited number of bytes.
     pub fn with_room(bytes: usize) -> Self {
         Self {
-            pieces: Vec::new(),
-            records: Vec::new(),
+            records: WriteBuffer::default(),
             rejected: Vec::new(),
             late: Vec::new(),
             warnings: Vec::new(),
@@ -102,17 +78,11 @@ impl Output {
         self.is_full
     }
 
-    /// Prepares for so many more records.
-    pub fn reserve(&mut self, records: usize) {
-        self.records
-            .reserve(records.min(self.room / size_of::<OutputRecord>()));
-    }
-
-    /// Writes a record, unless the output is full.
+    /// Writes a record without headers, unless the output is full.
     #[inline]
-    pub fn write(&mut self, record: OutputRecord) {
-        let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-        let size = size_of::<OutputRecord>() + length(&record.key) + length(&record.value);
+    pub fn write(&mut self, record: &NewRecord<'_>) {
+        debug_assert!(record.headers.is_empty(), "results have no headers");
+        let size = OUTPUT_RECORD_OVERHEAD + content_bytes(record);
         match self.room.checked_sub(size) {
             Some(room) if !self.is_full => {
                 (self.room, self.written) = (room, self.written + size);
@@ -127,9 +97,7 @@ impl Output {
         match self.room.checked_sub(other.written) {
             Some(room) if !self.is_full => {
                 (self.room, self.written) = (room, self.written + other.written);
-                self.pieces
-                    .push(std::mem::replace(&mut self.records, other.records));
-                self.pieces.extend(other.pieces);
+                self.records.append(other.records);
             }
             _ => self.is_full = true,
         }
@@ -142,8 +110,8 @@ impl Output {
     }
 
     /// Puts a record into the topic for dead letters.
-    pub fn reject(&mut self, record: &Record, cause: impl ToString) {
-        let (record, cause) = (record.clone(), cause.to_string());
+    pub fn reject(&mut self, record: &BorrowedRecord<'_>, cause: impl ToString) {
+        let (record, cause) = (record.to_record(), cause.to_string());
         self.rejected.push(Rejected::Record { record, cause });
     }
 
@@ -154,8 +122,8 @@ impl Output {
     }
 
     /// Puts a record, unchanged, into the topic for late records.
-    pub fn set_aside(&mut self, record: &Record) {
-        self.late.push(record.clone());
+    pub fn set_aside(&mut self, record: &BorrowedRecord<'_>) {
+        self.late.push(record.to_record());
     }
 
     /// Asks for a step without records after this one, because more has closed than fits into one transaction.
@@ -174,21 +142,17 @@ impl Output {
     }
 
     /// What was written, in order.
-    pub fn records(&self) -> impl Iterator<Item = &OutputRecord> {
-        self.pieces.iter().flatten().chain(&self.records)
+    pub fn records(&self) -> impl Iterator<Item = NewRecord<'_>> {
+        self.records.iter()
     }
 
     /// How many records were written.
     pub fn count(&self) -> usize {
-        self.pieces.iter().map(Vec::len).sum::<usize>() + self.records.len()
+        self.records.count()
     }
 
-    pub(crate) fn take_results(&mut self) -> Results {
-        self.pieces.push(std::mem::take(&mut self.records));
-        Results {
-            pieces: std::mem::take(&mut self.pieces),
-            bytes: self.written,
-        }
+    pub(crate) fn take_results(&mut self) -> WriteBuffer {
+        std::mem::take(&mut self.records)
     }
 
     /// Problems that don't stop the job.
@@ -199,20 +163,6 @@ impl Output {
     /// What was rejected, in order.
     pub fn rejected(&self) -> &[Rejected] {
         &self.rejected
-    }
-}
-
-impl<'a> From<&'a OutputRecord> for NewRecord<'a> {
-    #[inline]
-    fn from(record: &'a OutputRecord) -> Self {
-        Self {
-            topic: &record.topic,
-            partition: record.partition,
-            timestamp: record.timestamp,
-            key: record.key.as_deref(),
-            value: record.value.as_deref(),
-            headers: &[],
-        }
     }
 }
 

@@ -6,7 +6,7 @@ mod turns;
 
 use std::time::Duration;
 
-use mainstem_client::{ClusterOptions, Record};
+use mainstem_client::{ClusterOptions, RecordList};
 
 use self::ahead::Ahead;
 use self::commit::OpenCommit;
@@ -143,7 +143,7 @@ impl<B: Body> Query<B> {
     async fn compute(
         &mut self,
         log: &mut Member<'_, impl Log>,
-        records: &[Record],
+        records: &RecordList,
         session: &mut Session<'_>,
     ) -> Result<Option<Computed>, JobError> {
         let is_usable = |it: &Ahead| it.is_for(records) && !log.is_throttled();
@@ -179,7 +179,7 @@ impl<B: Body> Query<B> {
     /// Also `None` if the step has questions.
     async fn try_step(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         session: &mut Session<'_>,
     ) -> Result<Option<Computed>, JobError> {
         let ledger = &mut session.ledger;
@@ -222,15 +222,15 @@ impl<B: Body> Query<B> {
             (_, Err(error)) => return Err(JobError::Body(Box::new(error))),
         };
         state.abort();
-        match records {
-            [] => Err(JobError::ClosesTooMuch { cause }),
-            [only] => Err(JobError::TooLarge {
+        match records.only() {
+            None if records.is_empty() => Err(JobError::ClosesTooMuch { cause }),
+            Some(only) => Err(JobError::TooLarge {
                 topic: only.topic.clone(),
                 partition: only.partition,
                 offset: only.offset,
                 cause,
             }),
-            _ => Ok(None),
+            None => Ok(None),
         }
     }
 
@@ -252,7 +252,7 @@ impl<B: Body> Query<B> {
         session: &mut Session<'_>,
         is_first: bool,
     ) -> Result<(), JobError> {
-        session.survey(log.now(), &[]);
+        session.survey(log.now(), RecordList::EMPTY);
         let clock = &session.ledger.clock;
         // The last step before a crash may have asked for another.
         let is_due = clock.is_due() || (is_first && clock.watermark() > Clock::START);
@@ -261,12 +261,17 @@ impl<B: Body> Query<B> {
         if !is_due && !has_no_input && !ticks {
             return Ok(());
         }
-        let computed = self.compute(log, &[], session).await?;
+        let computed = self.compute(log, RecordList::EMPTY, session).await?;
         let is_due = is_due || (ticks && session.ledger.state.changed(&[]).next().is_some());
         match computed {
             Some(computed) if is_due || computed.0.count() > 0 => {
-                self.commit(log, session, computed, (&[], &[], true))
-                    .await?;
+                self.commit(
+                    log,
+                    session,
+                    computed,
+                    (RecordList::EMPTY, RecordList::EMPTY, true),
+                )
+                .await?;
             }
             _ => session.ledger.state.abort(),
         }
@@ -278,7 +283,7 @@ impl<B: Body> Query<B> {
         &mut self,
         log: &mut Member<'_, impl Log>,
         session: &mut Session<'_>,
-        records: &[Record],
+        records: &RecordList,
     ) -> Result<(), JobError> {
         self.grow_output(log, session).await?;
         self.body.prepare(records).await?;
@@ -287,18 +292,22 @@ impl<B: Body> Query<B> {
         self.is_new &= records.is_empty() && session.inputs.lag() > 0;
         if is_first
             && self.body.is_unfinished(&session.ledger.state)
-            && let Some(computed) = self.compute(log, &[], session).await?
+            && let Some(computed) = self.compute(log, RecordList::EMPTY, session).await?
         {
-            self.commit(log, session, computed, (&[], records, false))
+            self.commit(log, session, computed, (RecordList::EMPTY, records, false))
                 .await?;
         }
         if records.is_empty() {
             self.step_without_records(log, session, is_first).await?;
         }
-        let (mut left, mut count) = (records, records.len());
-        while !left.is_empty() {
-            let most = &left[..count.min(left.len()).min(self.records_max)];
-            let (part, after) = left.split_at(self.body.step_size(most, session.inputs.topics()));
+        let (mut done, mut count) = (0, records.len());
+        while done < records.len() {
+            let most = records.slice(done..done.saturating_add(count.min(self.records_max)));
+            let end = done + self.body.step_size(&most, session.inputs.topics());
+            let (part, after) = (
+                &records.slice(done..end),
+                &records.slice(end..records.len()),
+            );
             session.survey(log.now(), after);
             let watermark = session.ledger.clock.watermark();
             let Some(computed) = self.compute(log, part, session).await? else {
@@ -311,7 +320,7 @@ impl<B: Body> Query<B> {
             if session.ledger.clock.watermark() > watermark || self.has_few_calls {
                 count = count.saturating_mul(2);
             }
-            left = after;
+            done = end;
         }
         Ok(())
     }

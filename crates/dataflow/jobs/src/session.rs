@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use mainstem_client::Record;
+use mainstem_client::RecordList;
 use mainstem_protocol::Str;
 
 use crate::clock::Timing;
@@ -71,13 +71,13 @@ impl<'a> Session<'a> {
         self.ledger.clock.retain(is_same);
         self.upstream = Upstream::new(timing.relays.clone());
         self.ledger.clock.set_timing(timing);
-        self.survey(now, &[]);
+        self.survey(now, RecordList::EMPTY);
     }
 
     /// Sets the clock for a step that ends before the `unprocessed` records.
-    pub(crate) fn survey(&mut self, now: i64, unprocessed: &[Record]) {
+    pub(crate) fn survey(&mut self, now: i64, unprocessed: &RecordList) {
         let positions = match self.ledger.clock.is_used() {
-            true => self.inputs.progress(unprocessed),
+            true => self.inputs.progress(&mut unprocessed.firsts()),
             false => Vec::new(),
         };
         self.survey_at(now, positions);
@@ -93,7 +93,8 @@ impl<'a> Session<'a> {
     /// Tells other workers that this one runs the job now.
     pub(crate) async fn introduce(&mut self, log: &mut impl Log) -> Result<(), JobError> {
         self.ledger.progress.worker += 1;
-        self.commit(log, &Output::default(), &[]).await
+        self.commit(log, &Output::default(), RecordList::EMPTY)
+            .await
     }
 
     /// Commits dead letters, late records, the clock, the changes of the state and the positions in one transaction. Records that are `unprocessed` will be read
@@ -102,7 +103,7 @@ impl<'a> Session<'a> {
         &mut self,
         log: &mut impl Log,
         output: &Output,
-        unprocessed: &[Record],
+        unprocessed: &RecordList,
     ) -> Result<(), JobError> {
         self.write(log, output, unprocessed).await?;
         self.note_committed(log.now(), output);
@@ -116,7 +117,7 @@ impl<'a> Session<'a> {
         &mut self,
         log: &mut impl Log,
         output: &Output,
-        unprocessed: &[Record],
+        unprocessed: &RecordList,
     ) -> Result<(), JobError> {
         let (rejected, late) = (output.rejected(), output.late());
         let late_topic = self.job.late_topic();
@@ -129,7 +130,7 @@ impl<'a> Session<'a> {
             self.create_side_topic(log, &self.job.dead_letters).await?;
             self.ledger.count(rejected.iter().map(Rejected::cause));
         }
-        let mut positions = self.inputs.progress(unprocessed);
+        let mut positions = self.inputs.progress(&mut unprocessed.firsts());
         for position in &mut positions {
             if let Some(topic) = self.inputs.topics().get(&position.topic)
                 && let Some(least) = self.least.next(topic, position.partition)

@@ -6,11 +6,10 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use mainstem_client::Record;
+use mainstem_client::RecordList;
 
 use crate::body::Body;
 use crate::clock::Clock;
-use crate::intake::size;
 use crate::job::JobError;
 use crate::limits::{SMALL_INPUT_SHARE, SMALL_OUTPUT_SHARE, SMALL_PLAN_SHARE};
 use crate::output::Output;
@@ -63,7 +62,7 @@ pub(crate) struct Stepped<E> {
 /// Waits for memory, and runs a step whose output may have `room` bytes.
 pub(crate) async fn run<B: Body>(
     body: &mut B,
-    (records, room): (&[Record], usize),
+    (records, room): (&RecordList, usize),
     (clock, state): (&Clock, &mut State),
     status: &Status,
 ) -> Result<Stepped<B::Error>, JobError> {
@@ -99,11 +98,8 @@ pub(crate) async fn run<B: Body>(
     Ok(step(body, state, room, reserved))
 }
 
-fn may_be_small(body: &impl Body, records: &[Record], state: &State, small: &Part) -> bool {
-    let left = small.step_bytes() / SMALL_INPUT_SHARE;
-    let left = records
-        .iter()
-        .try_fold(left, |left, record| left.checked_sub(size(record)));
+fn may_be_small(body: &impl Body, records: &RecordList, state: &State, small: &Part) -> bool {
+    let is_small = records.memory() <= small.step_bytes() / SMALL_INPUT_SHARE;
     // What a step reads from disk has a larger limit.
-    left.is_some() && state.is_in_memory() && !body.calls_services() && !body.is_unfinished(state)
+    is_small && state.is_in_memory() && !body.calls_services() && !body.is_unfinished(state)
 }

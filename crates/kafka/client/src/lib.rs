@@ -64,7 +64,8 @@ pub use cluster_admin::{
     ClusterDetail, ConfigEntry, ConfigTarget, FeatureDetail, NodeDetail, QuorumDetail,
 };
 pub use consumer::{
-    Consumer, ConsumerOptions, Fetched, Isolation, ReadError, Record, Start, Unread,
+    BorrowedRecord, Consumer, ConsumerOptions, Fetched, Isolation, PackedRecords, ReadError,
+    Record, RecordList, RecordRun, Start, Unread,
 };
 pub use epochs::{EpochEnd, Epochs};
 pub use error::ClientError;

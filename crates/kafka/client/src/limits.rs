@@ -59,8 +59,6 @@ pub const AUTO_CREATION: Duration = Duration::from_secs(5);
 pub const PRODUCE_BYTES: usize = 4 * 1024 * 1024;
 /// Bytes of records after which `poll` returns, although more are queued.
 pub const POLL_BYTES: usize = 4 * 1024 * 1024;
-/// With so many, it doesn't go on to another fetch. So a large result is mostly of one partition, and nobody has to split or grow its list.
-pub const POLL_BYTES_ENOUGH: usize = 512 * 1024;
 /// Fetched responses of one partition that the caller hasn't taken yet.
 pub const CHUNKS_QUEUED: usize = 2;
 /// Bytes of one response to a share consumer. A larger batch still arrives whole.

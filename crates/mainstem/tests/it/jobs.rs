@@ -8,11 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use mainstem_client::{
     Cluster, ClusterOptions, Consumer, ConsumerOptions, Deliveries, Isolation, NewRecord,
-    OffsetSpec, Producer, ProducerOptions, Record, Start,
+    OffsetSpec, Producer, ProducerOptions, Record, RecordList, Start,
 };
-use mainstem_jobs::{
-    Body, Clock, ClusterLog, Job, Output, OutputRecord, RunningJob, State, Status, run,
-};
+use mainstem_jobs::{Body, Clock, ClusterLog, Job, Output, RunningJob, State, Status, run};
 use mainstem_protocol::Str;
 
 use crate::node::Node;
@@ -31,26 +29,27 @@ impl Body for Counts {
 
     fn step(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         _: &mut Clock,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), Infallible> {
-        for record in records {
+        for record in records.to_vec() {
             let key = record.key.clone().unwrap_or_default();
             if record.value.as_ref().is_none_or(Bytes::is_empty) {
-                output.reject(record, "empty");
+                output.reject(&record.borrowed(), "empty");
                 continue;
             }
             let count = number(state.get(&key)).unwrap_or(0) + 1;
             let count = Bytes::from(count.to_string());
             state.put(key.clone(), count.clone());
-            output.write(OutputRecord {
-                topic: Str::from_static("counts"),
+            output.write(&NewRecord {
+                topic: &Str::from_static("counts"),
                 partition: None,
                 timestamp: record.timestamp,
-                key: Some(key),
-                value: Some(count),
+                key: Some(&key),
+                value: Some(&count),
+                headers: &[],
             });
         }
         Ok(())

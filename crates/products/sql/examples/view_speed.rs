@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use bytes::Bytes;
-use mainstem_client::Record;
+use mainstem_client::{Record, RecordList};
 use mainstem_jobs::{Body, Clock, Output, State};
 use mainstem_sql::{Statement, parse, plan_view};
 
@@ -83,7 +83,8 @@ fn main() {
             };
             let (mut view, _) = plan_view(&query, &topics, "v").expect("plans");
             let mut state = State::default();
-            let steps = steps(rows, size);
+            let steps =
+                Vec::from_iter(steps(rows, size).iter().map(|it| RecordList::copy_from(it)));
             let (mut read, mut written) = (0, 0);
             let begin = Instant::now();
             for step in &steps {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_client::Record;
+use mainstem_client::RecordList;
 use mainstem_jobs::{
     Body, Clock, JobError, Output, Questions, Relay, SamePartitions, State, Timing, Topic,
 };
@@ -140,7 +140,7 @@ impl Body for Calling<'_> {
         self.view.is_unfinished(state)
     }
 
-    fn step_size(&mut self, records: &[Record], inputs: &BTreeMap<Str, Topic>) -> usize {
+    fn step_size(&mut self, records: &RecordList, inputs: &BTreeMap<Str, Topic>) -> usize {
         self.view.step_size(records, inputs)
     }
 
@@ -152,7 +152,7 @@ impl Body for Calling<'_> {
         self.view.same_partitions()
     }
 
-    async fn prepare(&mut self, records: &[Record]) -> Result<(), JobError> {
+    async fn prepare(&mut self, records: &RecordList) -> Result<(), JobError> {
         let Services {
             job,
             options,
@@ -173,7 +173,7 @@ impl Body for Calling<'_> {
 
     fn step(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         clock: &mut Clock,
         state: &mut State,
         output: &mut Output,

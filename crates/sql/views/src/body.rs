@@ -12,7 +12,7 @@ use bytes::Bytes;
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::arrow::error::ArrowError;
 use datafusion::common::HashSet;
-use mainstem_client::Record;
+use mainstem_client::RecordList;
 use mainstem_dialect::meaning::{Edition, digits};
 use mainstem_jobs::{
     Body, Clock, Job, JobError, Output, Relay, SamePartitions, State, Timing, Topic,
@@ -245,7 +245,7 @@ impl ViewBody {
     }
 
     /// Registers the schemas of the result, and loads those of the records.
-    pub async fn resolve_schemas(&mut self, records: &[Record]) -> Result<(), RegistryError> {
+    pub async fn resolve_schemas(&mut self, records: &RecordList) -> Result<(), RegistryError> {
         let Some(registry) = &self.registry else {
             return Ok(());
         };
@@ -254,7 +254,7 @@ impl ViewBody {
             self.avro = Some(ids.await?);
         }
         for (_, decoder) in &mut self.decoders {
-            decoder.prepare(registry, records).await?;
+            decoder.prepare_any(registry, records).await?;
         }
         Ok(())
     }
@@ -347,7 +347,7 @@ impl ViewBody {
     }
 
     /// Reports a row that can't be computed: as the record that it comes from, or else by its key.
-    fn reject(&self, failed: &Failed, records: &[Record], output: &mut Output) {
+    fn reject(&self, failed: &Failed, records: &RecordList, output: &mut Output) {
         let cause = self.casts.name(&failed.cause);
         match &failed.place {
             Place::Key(key) => output.reject_row(Bytes::from(key.clone()), cause),
@@ -355,7 +355,7 @@ impl ViewBody {
                 let origins = self.origins.get(*relation);
                 let record = origins.and_then(|origins| records.get(*origins.get(*row)?));
                 if let Some(record) = record {
-                    output.reject(record, cause);
+                    output.reject(&record, cause);
                 }
             }
         }
@@ -425,26 +425,26 @@ impl Body for ViewBody {
         })
     }
 
-    async fn prepare(&mut self, records: &[Record]) -> Result<(), JobError> {
+    async fn prepare(&mut self, records: &RecordList) -> Result<(), JobError> {
         self.resolve_schemas(records).await.map_err(job_error)
     }
 
-    fn step_size(&mut self, records: &[Record], inputs: &BTreeMap<Str, Topic>) -> usize {
+    fn step_size(&mut self, records: &RecordList, inputs: &BTreeMap<Str, Topic>) -> usize {
         self.count_until_truncate(records, inputs)
     }
 
     fn step(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         clock: &mut Clock,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), BodyError> {
         self.is_from_start |= state.get(&LAYOUT).is_none();
         self.check_layout(state)?;
-        let records = match records {
-            [only] if self.begin_truncate(only, state) => &[],
-            all => all,
+        let records = match records.only() {
+            Some(only) if self.begin_truncate(&only, state) => RecordList::EMPTY,
+            _ => records,
         };
         let inputs = self.decode(records, state.threads, clock, output)?;
         let clocks = self.advance(records, clock);
@@ -471,7 +471,7 @@ impl Body for ViewBody {
             .flat_map(|place| self.origin(place))
             .collect();
         for record in late.into_iter().filter_map(|at| records.get(at)) {
-            output.set_aside(record);
+            output.set_aside(&record);
         }
         let mut rejected = HashSet::new();
         for failed in &stepped.failed {

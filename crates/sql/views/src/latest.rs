@@ -83,7 +83,7 @@ impl Latest {
 
     /// Applies a record. The inner error is the cause if the record is broken.
     pub fn push(&mut self, record: &Record) -> Result<Result<(), Cause>> {
-        if self.decoder.empties_table(record) {
+        if self.decoder.empties_table(&record.borrowed()) {
             self.decoder.finish()?;
             (self.batches, self.rows, self.spilled) = Default::default();
             (self.stored, self.stored_bytes, self.pending_bytes) = (0, 0, 0);

@@ -47,8 +47,8 @@ pub const DOUBTED_COLUMNS_MAX: usize = 8;
 /// The fields whose order a decoder remembers, and the longest name among them.
 pub const EXPECTED_FIELDS_MAX: usize = 1024;
 pub const EXPECTED_NAME_BYTES_MAX: usize = 256;
-/// The keys and values of a view's result share buffers of this size.
-pub const OUTPUT_BUFFER_BYTES: usize = 32 * 1024;
+/// A thread writes so much of a view's result before it checks the room that all threads share.
+pub const OUTPUT_UNCOUNTED_BYTES: usize = 32 * 1024;
 /// Values in the arrays and maps of one cell. A missing field counts, because it takes as much memory.
 pub const NESTED_VALUES_MAX: usize = 4_000_000;
 /// The same for each byte of its JSON, plus so many for each part of its type. Otherwise `[{},{},...]` would grow a thousandfold.

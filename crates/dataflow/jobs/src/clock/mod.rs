@@ -12,7 +12,7 @@ mod stored;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use mainstem_client::Record;
+use mainstem_client::BorrowedRecord;
 use mainstem_protocol::Str;
 
 use crate::limits::{AHEAD_BYTES, PARTITION_AHEAD_BYTES_MIN};
@@ -96,13 +96,13 @@ impl Clock {
     ///
     /// That is the watermark of its own partition, so it doesn't depend on how partitions interleave. The job's watermark is only higher
     /// if the partition was idle or is new.
-    pub fn observe(&mut self, record: &Record, watermark: i64) -> i64 {
+    pub fn observe(&mut self, record: &BorrowedRecord<'_>, watermark: i64) -> i64 {
         let now = self.now;
-        let partition = self.partition(&record.topic, record.partition);
+        let partition = self.partition(record.topic, record.partition);
         let before = partition.observe(watermark, record.size(), now);
         let before = before.max(self.watermark);
         // The first burst can come just before the other partitions would be idle.
-        if before == Self::START && self.started_partitions(&record.topic) == 1 {
+        if before == Self::START && self.started_partitions(record.topic) == 1 {
             self.wake_all();
         }
         before

@@ -3,9 +3,8 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
 
-use mainstem_client::Record;
+use mainstem_client::RecordList;
 use mainstem_protocol::Str;
 use mainstem_stdx::OrderedMap;
 
@@ -16,7 +15,7 @@ use crate::log::Place;
 #[derive(Clone, Debug)]
 pub(super) struct Chunk {
     pub(super) range: Range<i64>,
-    pub(super) records: Arc<Vec<Record>>,
+    pub(super) records: RecordList,
     /// No record has a later leader epoch. `None` before they are committed.
     pub(super) epoch: Option<i32>,
     pub(super) bytes: usize,
@@ -25,81 +24,15 @@ pub(super) struct Chunk {
 }
 
 impl Chunk {
-    /// `bytes` is the memory of the records.
-    pub(super) fn new(
-        range: Range<i64>,
-        (records, bytes): (Vec<Record>, usize),
-        epoch: Option<i32>,
-    ) -> Self {
+    pub(super) fn new(range: Range<i64>, records: RecordList, epoch: Option<i32>) -> Self {
         static SERIALS: AtomicU64 = AtomicU64::new(0);
         Self {
             range,
-            bytes: size_of::<Self>() + bytes,
-            records: Arc::new(records),
+            bytes: size_of::<Self>() + records.memory(),
+            records,
             epoch,
             serial: SERIALS.fetch_add(1, Ordering::Relaxed),
         }
-    }
-
-    /// Appends the records that the chunks have in their ranges. The last holder of a chunk moves them.
-    pub(super) fn copy_all(parts: Vec<Part>, all: &mut Vec<Record>) {
-        all.reserve(
-            parts
-                .iter()
-                .map(|(it, wanted)| it.indexes(wanted).len())
-                .sum(),
-        );
-        for (chunk, wanted) in parts {
-            let wanted = chunk.indexes(&wanted);
-            match Arc::try_unwrap(chunk.records) {
-                Ok(mut records) => all.extend(records.drain(wanted)),
-                Err(shared) => all.extend_from_slice(&shared[wanted]),
-            }
-        }
-    }
-
-    /// About the memory of its records in this range.
-    pub(super) fn bytes_in(&self, wanted: &Range<i64>) -> usize {
-        self.bytes / self.records.len().max(1) * self.indexes(wanted).len()
-    }
-
-    fn indexes(&self, wanted: &Range<i64>) -> Range<usize> {
-        let index = |offset| self.records.partition_point(|it| it.offset < offset);
-        index(wanted.start)..index(wanted.end)
-    }
-}
-
-/// A chunk, and the offsets that a view wants of it.
-pub(super) type Part = (Chunk, Range<i64>);
-
-/// The serial of each chunk in a batch, with the indexes of its records.
-type Contents = Vec<(u64, Range<usize>)>;
-
-/// The batches that views compute now. Views at the same position share one, so 200 views don't need 200 copies.
-#[derive(Debug, Default)]
-pub(super) struct Batches(Vec<(Contents, Weak<Vec<Record>>)>);
-
-impl Batches {
-    pub(super) fn merge(&mut self, parts: Vec<Part>) -> Arc<Vec<Record>> {
-        let contents = parts
-            .iter()
-            .map(|(it, wanted)| (it.serial, it.indexes(wanted)));
-        let contents = Vec::from_iter(contents.filter(|(_, indexes)| !indexes.is_empty()));
-        if let [(serial, indexes)] = &contents[..] {
-            let is_whole = |it: &&Chunk| it.serial == *serial && it.records.len() == indexes.len();
-            if let Some(chunk) = parts.iter().map(|it| &it.0).find(is_whole) {
-                return chunk.records.clone();
-            }
-        }
-        self.0.retain(|(_, batch)| batch.strong_count() > 0);
-        let known = self.0.iter().find(|(other, _)| *other == contents);
-        known.and_then(|(_, it)| it.upgrade()).unwrap_or_else(|| {
-            let mut records = Vec::new();
-            Chunk::copy_all(parts, &mut records);
-            let batch = Arc::new(records);
-            self.0.push((contents, Arc::downgrade(&batch)));
-            batch
-        })
     }
 }
 

@@ -23,8 +23,8 @@ use crate::inputs::Inputs;
 use crate::job::Job;
 use crate::limits::{OFFSETS_INTERVAL, OFFSETS_INTERVAL_EACH};
 use crate::log::{Log, LogError, Offsets, Place, Topic};
-use crate::output::Results;
 use crate::status::{Gauges, Status};
+use crate::write_buffer::WriteBuffer;
 
 /// A job's seat in its group.
 pub(crate) struct Member<'a, L> {
@@ -44,7 +44,7 @@ pub(crate) struct Member<'a, L> {
     reading: Option<Reading>,
     turn: Option<Turn>,
     /// They go with the next commit.
-    results: Option<Results>,
+    results: Option<WriteBuffer>,
     /// The records of the next turn, if they were read during the last commit.
     ahead: Option<Cached>,
 }

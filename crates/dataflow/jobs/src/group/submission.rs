@@ -1,20 +1,15 @@
 //! The records of one commit of a member, on their way to the driver's transaction.
 
-use std::ops::Range;
-use std::sync::Arc;
-
-use bytes::Bytes;
-use mainstem_client::{NewRecord, Record};
+use mainstem_client::{NewRecord, RecordList};
 use mainstem_protocol::Str;
-use mainstem_protocol::hash::partition_of_key;
 
 use super::schedule::Outcome;
-use crate::limits::WRITE_CHUNK;
 use crate::log::Offsets;
-use crate::output::{OutputRecord, Results};
+use crate::write_buffer::WriteBuffer;
 
 /// A header as the writer takes it.
 pub(super) type Header<'a> = (&'a [u8], Option<&'a [u8]>);
+type OwnedHeader = (Vec<u8>, Option<Vec<u8>>);
 
 /// What a member wants committed.
 #[derive(Debug)]
@@ -31,74 +26,43 @@ pub(super) struct Submission {
 }
 
 #[derive(Debug)]
-struct Encoded {
-    partition: Option<i32>,
-    timestamp: i64,
-    key: Option<Range<usize>>,
-    value: Option<Range<usize>>,
-    /// Its part of [`Records::headers`].
-    headers: Range<usize>,
-}
-
-#[derive(Debug)]
 pub(super) struct Records {
-    /// The results of the step. They are most of the records, so they are moved and never copied.
-    results: Vec<Vec<OutputRecord>>,
-    /// The results that dependents read from the cache, for each partition.
-    shared: Vec<Arc<Vec<Record>>>,
+    /// The results of the step, unless dependents read them.
+    pub(super) results: WriteBuffer,
+    /// The results that dependents read from the cache.
+    pub(super) shared: RecordList,
+    /// Dead letters, late records and the changes of the state.
+    others: WriteBuffer,
+    /// Those of `others`, up to the last record that has some.
+    headers: Vec<Vec<OwnedHeader>>,
     /// The topics of all records, without neighbouring repetitions.
     topics: Vec<Str>,
-    /// The keys, values and headers of all other records.
-    bytes: Bytes,
-    /// With those of the results.
-    size: usize,
-    /// Consecutive records of one topic. The lists are short, because a long one would be copied as it grows.
-    runs: Vec<(Str, Vec<Encoded>)>,
-    headers: Vec<(Range<usize>, Option<Range<usize>>)>,
+    memory: usize,
 }
 
 impl Records {
-    pub(super) fn new<'a>(results: Results, records: impl Iterator<Item = NewRecord<'a>>) -> Self {
-        let (mut bytes, mut headers) = (Vec::new(), Vec::new());
-        let mut runs: Vec<(Str, Vec<Encoded>)> = Vec::new();
-        let mut store = |part: &[u8]| {
-            bytes.extend_from_slice(part);
-            bytes.len() - part.len()..bytes.len()
-        };
-        for record in records {
-            let first = headers.len();
+    pub(super) fn new<'a>(
+        results: WriteBuffer,
+        records: impl Iterator<Item = NewRecord<'a>>,
+    ) -> Self {
+        let (mut others, mut headers, mut memory) = (WriteBuffer::default(), Vec::new(), 0);
+        for (at, record) in records.enumerate() {
+            others.push(&record);
             for (name, value) in record.headers {
-                headers.push((store(name), value.map(&mut store)));
-            }
-            let encoded = Encoded {
-                partition: record.partition,
-                timestamp: record.timestamp,
-                key: record.key.map(&mut store),
-                value: record.value.map(&mut store),
-                headers: first..headers.len(),
-            };
-            match runs.last_mut().filter(|(topic, _)| topic == record.topic) {
-                Some((_, run)) if run.len() < WRITE_CHUNK => run.push(encoded),
-                full => {
-                    let mut run = Vec::with_capacity(full.map_or(1, |_| WRITE_CHUNK));
-                    run.push(encoded);
-                    runs.push((record.topic.clone(), run));
-                }
+                headers.resize_with(at + 1, Vec::new);
+                headers[at].push((name.to_vec(), value.map(<[u8]>::to_vec)));
+                memory += name.len() + value.map_or(0, <[u8]>::len);
             }
         }
-        let pieces = results.pieces.iter();
-        let same_topic = pieces.flat_map(|it| it.chunk_by(|left, right| left.topic == right.topic));
-        let topics = same_topic.map(|run| &run[0].topic);
-        let mut topics = Vec::from_iter(topics.chain(runs.iter().map(|run| &run.0)).cloned());
+        let mut topics = Vec::from_iter(results.topics().chain(others.topics()).cloned());
         topics.dedup();
         Self {
-            topics,
-            size: results.bytes + bytes.len(),
-            results: results.pieces,
-            shared: Vec::new(),
-            bytes: bytes.into(),
-            runs,
+            memory: memory + results.memory() + others.memory(),
+            results,
+            shared: RecordList::default(),
+            others,
             headers,
+            topics,
         }
     }
 
@@ -107,82 +71,39 @@ impl Records {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.size
-    }
-
-    /// Takes the results, and chooses their partitions as a producer does. Returns them as a consumer gets them, but without offsets.
-    ///
-    /// Records without a key go to the partition that `turn` picks. `None` if one is for another topic, or names a partition beyond `count`.
-    pub(super) fn route(&mut self, topic: &Str, count: u32, turn: u64) -> Option<Vec<Vec<Record>>> {
-        let sticky = u32::try_from(turn.checked_rem(count.into())?).ok()?;
-        let mut counts = vec![0; count as usize];
-        for record in self.results.iter_mut().flatten() {
-            let key = record.key.as_ref();
-            let hashed = || key.map_or(sticky, |key| partition_of_key(key, count));
-            let partition = record.partition.unwrap_or_else(|| hashed().cast_signed());
-            *counts
-                .get_mut(partition.cast_unsigned() as usize)
-                .filter(|_| record.topic == *topic)? += 1;
-            record.partition = Some(partition);
-        }
-        let mut routed = Vec::from_iter(counts.into_iter().map(Vec::with_capacity));
-        for record in std::mem::take(&mut self.results).into_iter().flatten() {
-            let partition = record.partition.expect("it was just chosen");
-            routed[partition.cast_unsigned() as usize].push(Record {
-                topic: record.topic,
-                partition,
-                offset: 0,
-                timestamp: record.timestamp,
-                key: record.key,
-                value: record.value,
-                headers: Vec::new(),
-            });
-        }
-        Some(routed)
-    }
-
-    /// Takes back the routed results of a partition.
-    pub(super) fn share(&mut self, results: Arc<Vec<Record>>) {
-        self.shared.push(results);
+        self.memory
     }
 
     /// The argument of [`Self::iter`].
-    pub(super) fn headers(&self) -> Vec<Header<'_>> {
-        let headers = self.headers.iter();
-        Vec::from_iter(
-            headers.map(|(name, value)| (self.part(name), value.as_ref().map(|it| self.part(it)))),
-        )
+    pub(super) fn headers(&self) -> Vec<Vec<Header<'_>>> {
+        let of_records = self.headers.iter().map(|all| {
+            let all = all.iter();
+            Vec::from_iter(all.map(|(name, value)| (&name[..], value.as_deref())))
+        });
+        of_records.collect()
     }
 
     /// All records, in the order of each partition.
     pub(super) fn iter<'a>(
         &'a self,
-        headers: &'a [Header<'a>],
+        headers: &'a [Vec<Header<'a>>],
     ) -> impl Iterator<Item = NewRecord<'a>> {
-        let shared = self.shared.iter().flat_map(|it| it.iter());
-        let shared = shared.map(|record| NewRecord {
-            topic: &record.topic,
+        let shared = self.shared.iter().map(|record| NewRecord {
+            topic: record.topic,
             partition: Some(record.partition),
             timestamp: record.timestamp,
-            key: record.key.as_deref(),
-            value: record.value.as_deref(),
+            key: record.key,
+            value: record.value,
             headers: &[],
         });
-        let others = self.runs.iter().flat_map(move |(topic, run)| {
-            run.iter().map(move |record| NewRecord {
-                topic,
-                partition: record.partition,
-                timestamp: record.timestamp,
-                key: record.key.as_ref().map(|it| self.part(it)),
-                value: record.value.as_ref().map(|it| self.part(it)),
-                headers: &headers[record.headers.clone()],
-            })
-        });
-        let results = self.results.iter().flatten().map(NewRecord::from);
-        results.chain(shared).chain(others)
-    }
-
-    fn part(&self, range: &Range<usize>) -> &[u8] {
-        &self.bytes[range.clone()]
+        let others = self
+            .others
+            .iter()
+            .enumerate()
+            .map(|(at, record)| NewRecord {
+                headers: headers.get(at).map_or(&[], |it| it),
+                ..record
+            });
+        self.results.iter().chain(shared).chain(others)
     }
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use mainstem_client::{
     ClientError, Cluster, ClusterOptions, Consumer, ConsumerOptions, Epochs, Isolation, NewRecord,
-    NewTopic, OffsetSpec, Outcome, ProducerOptions, Record, SharedConnections, TopicDetail,
+    NewTopic, OffsetSpec, Outcome, ProducerOptions, RecordList, SharedConnections, TopicDetail,
     TransactionalWriter, WriterOptions,
 };
 use mainstem_protocol::{ErrorCode, Str};
@@ -391,19 +391,19 @@ impl Log for ClusterLog {
         }
     }
 
-    async fn poll(&mut self, wait: Duration) -> Result<Vec<Record>, LogError> {
+    async fn poll_list(&mut self, wait: Duration) -> Result<RecordList, LogError> {
         // Tokio would round a wait of zero up to its next millisecond.
         tokio::select! {
             biased;
-            records = self.claimed().consumer.poll(if wait.is_zero() { LOOK } else { wait }) => Ok(records?),
-            () = std::future::ready(()), if wait.is_zero() => Ok(Vec::new()),
+            records = self.claimed().consumer.poll_list(if wait.is_zero() { LOOK } else { wait }) => Ok(records?),
+            () = std::future::ready(()), if wait.is_zero() => Ok(RecordList::default()),
         }
     }
 
-    async fn rest(&mut self) -> Result<Vec<Record>, LogError> {
+    async fn rest(&mut self) -> Result<RecordList, LogError> {
         let consumer = &mut self.claimed.as_mut().expect(CLAIMED).consumer;
         let Some(changes) = &mut self.changes else {
-            let records = consumer.poll(self.next_rest).await?;
+            let records = consumer.poll_list(self.next_rest).await?;
             self.next_rest = match records.is_empty() {
                 true => REST.min(2 * self.next_rest),
                 false => LOOK,
@@ -417,8 +417,8 @@ impl Log for ClusterLog {
         };
         tokio::select! {
             biased;
-            records = consumer.poll(NODE_REST) => Ok(records?),
-            () = changed => Ok(Vec::new()),
+            records = consumer.poll_list(NODE_REST) => Ok(records?),
+            () = changed => Ok(RecordList::default()),
         }
     }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use mainstem_client::{Epochs, NewRecord, NewTopic, Record};
+use mainstem_client::{Epochs, NewRecord, NewTopic, Record, RecordList};
 use mainstem_protocol::Str;
 use tokio::sync::watch;
 
@@ -145,12 +145,17 @@ pub trait Log {
     fn set_paused(&mut self, place: &Place, is_paused: bool);
 
     /// The next committed records, in the order of each partition. Empty if none arrived in time, or if only positions have moved.
-    fn poll(&mut self, wait: Duration) -> impl Future<Output = Result<Vec<Record>, LogError>>;
+    fn poll_list(&mut self, wait: Duration) -> impl Future<Output = Result<RecordList, LogError>>;
 
-    /// Like [`Self::poll`], for a job that has nothing else to do. It waits at least [`LOOK`] for records, and then until it is worth looking for new
+    /// The same, for a reader that keeps its records.
+    fn poll(&mut self, wait: Duration) -> impl Future<Output = Result<Vec<Record>, LogError>> {
+        async move { Ok(self.poll_list(wait).await?.to_vec()) }
+    }
+
+    /// Like [`Self::poll_list`], for a job that has nothing else to do. It waits at least [`LOOK`] for records, and then until it is worth looking for new
     /// partitions.
-    fn rest(&mut self) -> impl Future<Output = Result<Vec<Record>, LogError>> {
-        self.poll(LOOK)
+    fn rest(&mut self) -> impl Future<Output = Result<RecordList, LogError>> {
+        self.poll_list(LOOK)
     }
 
     /// The next offset of every partition that is read.

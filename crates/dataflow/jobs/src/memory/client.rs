@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use mainstem_client::{NewRecord, NewTopic, ReadError, Record};
+use mainstem_client::{NewRecord, NewTopic, ReadError, Record, RecordList};
 use mainstem_protocol::Str;
 use mainstem_stdx::{CollectMap, lock};
 use tokio::sync::watch;
@@ -254,13 +254,13 @@ impl Log for MemoryClient {
         };
     }
 
-    async fn poll(&mut self, wait: Duration) -> Result<Vec<Record>, LogError> {
+    async fn poll_list(&mut self, wait: Duration) -> Result<RecordList, LogError> {
         pass().await;
         let found = self.call(Self::read)?;
         if found.is_none() {
             self.log.wait(wait, true).await;
         }
-        Ok(found.unwrap_or_default())
+        Ok(RecordList::copy_from(&found.unwrap_or_default()))
     }
 
     fn positions(&self) -> &BTreeMap<Place, i64> {

@@ -3,9 +3,7 @@
 //! Invariant: that step changes nothing before its turn. Its changes wait here, and they count only if the turn reads the very same records.
 //! Otherwise the step is dropped, like one that was too large. So a pause, a failure or a new goal needs no undo.
 
-use std::sync::{Arc, Weak};
-
-use mainstem_client::Record;
+use mainstem_client::RecordList;
 
 use super::{Computed, Query};
 use crate::body::Body;
@@ -19,7 +17,7 @@ use crate::state::Changes;
 
 /// A step that was computed before its turn.
 pub(super) struct Ahead {
-    records: Weak<Vec<Record>>,
+    records: RecordList,
     /// `None` if its result was too large.
     computed: Option<Computed>,
     changes: Changes,
@@ -27,9 +25,8 @@ pub(super) struct Ahead {
 }
 
 impl Ahead {
-    pub(super) fn is_for(&self, records: &[Record]) -> bool {
-        let own = self.records.upgrade();
-        own.is_some_and(|own| std::ptr::eq(own.as_slice(), records))
+    pub(super) fn is_for(&self, records: &RecordList) -> bool {
+        self.records.is_same(records)
     }
 
     /// Leaves the ledger as if the step had just run.
@@ -60,7 +57,10 @@ impl<B: Body> Query<B> {
         {
             return Ok(None);
         }
-        let (before, mut positions) = (session.ledger.clock.clone(), session.inputs.progress(&[]));
+        let (before, mut positions) = (
+            session.ledger.clock.clone(),
+            session.inputs.progress(&mut std::iter::empty()),
+        );
         for it in &mut positions {
             let end = ends.get(&(it.topic.clone(), it.partition));
             it.next = end.copied().unwrap_or(it.next);
@@ -75,7 +75,7 @@ impl<B: Body> Query<B> {
         let changes = std::mem::take(&mut session.ledger.state.changes);
         let clock = std::mem::replace(&mut session.ledger.clock, before);
         Ok(tried.map(|computed| Ahead {
-            records: Arc::downgrade(&records),
+            records,
             computed,
             changes,
             clock,

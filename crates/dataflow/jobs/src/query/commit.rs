@@ -1,6 +1,6 @@
 //! How a view commits its steps, and reports them.
 
-use mainstem_client::Record;
+use mainstem_client::RecordList;
 
 use super::{Computed, Query};
 use crate::body::Body;
@@ -27,7 +27,7 @@ impl<B: Body> Query<B> {
         log: &mut Member<'_, impl Log>,
         session: &mut Session<'_>,
         computed: Computed,
-        (records, unprocessed, is_last): (&[Record], &[Record], bool),
+        (records, unprocessed, is_last): (&RecordList, &RecordList, bool),
     ) -> Result<(), JobError> {
         let mut next = Some(computed);
         while let Some((mut output, reserved)) = next.take() {
@@ -42,7 +42,7 @@ impl<B: Body> Query<B> {
             let open = OpenCommit {
                 computed: (output, reserved),
                 written,
-                oldest: records.iter().map(|record| record.timestamp).min(),
+                oldest: records.timestamps().min(),
             };
             if !log.has_turn() {
                 self.open = Some(open);
@@ -50,7 +50,7 @@ impl<B: Body> Query<B> {
             }
             self.complete(log, session, open).await?;
             if asks_for_step {
-                next = self.compute(log, &[], session).await?;
+                next = self.compute(log, RecordList::EMPTY, session).await?;
             }
         }
         Ok(())

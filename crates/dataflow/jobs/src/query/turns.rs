@@ -1,10 +1,9 @@
 //! The loop of a view: it looks at its inputs, takes its turn in the group, and reports how far it is.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use mainstem_client::Record;
+use mainstem_client::RecordList;
 use mainstem_protocol::Str;
 
 use super::Query;
@@ -106,7 +105,7 @@ impl<B: Body> Query<B> {
             is_due |= self.look(log, session, is_asked).await?;
             let is_filled = !fillers.look(log, session).await?;
             session.inputs.pause(log, session.ledger.clock.ahead());
-            session.survey(log.now(), &[]);
+            session.survey(log.now(), RecordList::EMPTY);
             is_due |= session.ledger.clock.is_due();
             let wait = match is_asked {
                 true => Duration::ZERO,
@@ -271,9 +270,9 @@ impl<B: Body> Query<B> {
 async fn gather(
     log: &mut Member<'_, impl Log>,
     session: &mut Session<'_>,
-) -> Result<Arc<Vec<Record>>, JobError> {
+) -> Result<RecordList, JobError> {
     let (status, began) = (session.status, log.now());
-    let (mut records, mut bytes) = (Arc::default(), 0);
+    let (mut records, mut bytes) = (RecordList::default(), 0);
     loop {
         session.inputs.advance(log);
         // A job that will wait for memory should hold few records meanwhile.
@@ -285,14 +284,10 @@ async fn gather(
         if !log.has_unread() || bytes >= limit || (log.now() - began).abs() >= ms(QUIET_WAIT) {
             return Ok(records);
         }
-        let read = status
-            .unless_stopped(log.read(STEP_BYTES - bytes, &mut records))
-            .await;
+        let read = status.unless_stopped(log.read(STEP_BYTES - bytes)).await;
         let added = read.ok_or(JobError::Stopped)??;
-        // The first view that has the records accounts for them.
-        if Arc::strong_count(&records) == 1 {
-            status.note_held(added);
-        }
-        bytes += added;
+        status.note_held(added.memory_share());
+        bytes += added.memory();
+        records.append(&added);
     }
 }

@@ -472,7 +472,10 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
 
     /// Stores everything before the `unprocessed` records, or writes a dead letter for it.
     async fn commit(&mut self, log: &mut impl Log, unprocessed: &[Record]) -> Result<(), B::Error> {
-        let positions = self.book.inputs().progress(unprocessed);
+        let positions = self
+            .book
+            .inputs()
+            .progress(&mut unprocessed.iter().map(Record::borrowed));
         if self.sink.repeats_commits() && self.has_rows() {
             self.note_extents(&positions, log.now());
         }

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use mainstem_client::Record;
+use mainstem_client::{Record, RecordList};
 use mainstem_protocol::Str;
 
 use super::copy::{Book, Copying, Moment};
@@ -179,7 +179,9 @@ impl Book for InState<'_, '_> {
         }
         if !self.letters.is_empty() || (must_prove && self.has_positions) {
             let letters = std::mem::take(&mut self.letters);
-            self.session.commit(log, &letters.into(), &[]).await?;
+            self.session
+                .commit(log, &letters.into(), RecordList::EMPTY)
+                .await?;
         }
         Ok(())
     }
@@ -189,7 +191,9 @@ impl Book for InState<'_, '_> {
         log: &mut impl Log,
         _: &BTreeMap<Place, i64>,
     ) -> Result<(), JobError> {
-        self.session.commit(log, &Output::default(), &[]).await
+        self.session
+            .commit(log, &Output::default(), RecordList::EMPTY)
+            .await
     }
 
     async fn store(
@@ -217,7 +221,9 @@ impl Book for InState<'_, '_> {
             }
         }
         if has_moved {
-            self.session.commit(log, &Output::default(), &[]).await?;
+            self.session
+                .commit(log, &Output::default(), RecordList::EMPTY)
+                .await?;
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::task::Poll;
 use futures::FutureExt;
 use futures::executor::block_on;
 use futures::future::{join, poll_fn};
-use mainstem_client::{NewRecord, Record};
+use mainstem_client::{NewRecord, RecordList};
 use mainstem_jobs::{
     Body, Clock, Faults, Job, JobError, Log, MemoryLog, Output, State, Status, StepMemory, run,
 };
@@ -131,14 +131,14 @@ impl Body for Needs {
 
     fn step(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         _: &mut Clock,
         _: &mut State,
         output: &mut Output,
     ) -> Result<(), Self::Error> {
         if !mainstem_jobs::step::take_room(self.0) {
-            for record in records {
-                output.reject(record, "no memory");
+            for record in records.iter() {
+                output.reject(&record, "no memory");
             }
         }
         Ok(())
@@ -229,7 +229,7 @@ impl Body for CutShort<'_> {
 
     fn step(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         _: &mut Clock,
         _: &mut State,
         output: &mut Output,
@@ -237,7 +237,7 @@ impl Body for CutShort<'_> {
         self.0.stop();
         records
             .iter()
-            .for_each(|record| output.reject(record, "cancelled"));
+            .for_each(|record| output.reject(&record, "cancelled"));
         Ok(())
     }
 }

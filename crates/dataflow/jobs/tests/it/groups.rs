@@ -9,12 +9,12 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::executor::block_on;
 use futures::future::{Either, join, join_all, select};
-use mainstem_client::{NewRecord, Record};
+use mainstem_client::{NewRecord, RecordList};
 use mainstem_jobs::limits::{COMMIT_PAUSE, SKIPPED_OFFSETS_MIN, SNAPSHOT_OFFSETS};
 use mainstem_jobs::points::PointIndex;
 use mainstem_jobs::{
-    Body, Clock, ExpectedState, Faults, Group, Job, JobError, Log, MemoryLog, Output, OutputRecord,
-    State, Status, StepMemory, run_in,
+    Body, Clock, ExpectedState, Faults, Group, Job, JobError, Log, MemoryLog, Output, State,
+    Status, StepMemory, run_in,
 };
 use mainstem_protocol::Str;
 use mainstem_stdx::Dice;
@@ -42,13 +42,13 @@ impl Body for View {
 
     fn step(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         _: &mut Clock,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), Infallible> {
         let mut changed = BTreeMap::new();
-        for record in records {
+        for record in records.to_vec() {
             let (key, value) = (record.key.clone().unwrap(), record.value.clone().unwrap());
             let (account, added) = match self.0 {
                 "credits" => (value, 1),
@@ -73,12 +73,13 @@ impl Body for View {
             changed.insert(account, sum);
         }
         for (key, value) in changed {
-            output.write(OutputRecord {
-                topic: self.0.into(),
+            output.write(&NewRecord {
+                topic: &self.0.into(),
                 partition: None,
                 timestamp: 0,
-                key: Some(key),
-                value: Some(value),
+                key: Some(&key),
+                value: Some(&value),
+                headers: &[],
             });
         }
         Ok(())

@@ -6,10 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::executor::block_on;
 use futures::future::join;
-use mainstem_client::Record;
+use mainstem_client::{NewRecord, RecordList};
 use mainstem_jobs::{
-    Body, Clock, Faults, Job, JobError, Log, MemoryLog, Output, OutputRecord, Relay, State, Status,
-    run,
+    Body, Clock, Faults, Job, JobError, Log, MemoryLog, Output, Relay, State, Status, run,
 };
 use mainstem_protocol::Str;
 
@@ -141,25 +140,24 @@ impl Body for Names {
 
     fn step(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         _: &mut Clock,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), Infallible> {
-        for record in records {
+        for record in records.to_vec() {
             let key = record.key.clone().unwrap();
             if record.topic == "names" {
                 state.put(key, record.value.clone().unwrap());
                 continue;
             }
-            output.write(OutputRecord {
-                topic: Str::from_static("named"),
+            output.write(&NewRecord {
+                topic: &Str::from_static("named"),
                 partition: None,
                 timestamp: record.timestamp,
-                value: Some(Bytes::copy_from_slice(
-                    state.get(&key).unwrap_or(b"unknown"),
-                )),
-                key: Some(key),
+                value: Some(state.get(&key).unwrap_or(b"unknown")),
+                key: Some(&key),
+                headers: &[],
             });
         }
         Ok(())

@@ -2,11 +2,9 @@
 
 use bytes::Bytes;
 use futures::executor::block_on;
-use mainstem_client::Record;
+use mainstem_client::{NewRecord, RecordList};
 use mainstem_jobs::limits::OUTPUT_BYTES;
-use mainstem_jobs::{
-    Body, Clock, Faults, Job, JobError, MemoryLog, Output, OutputRecord, State, Status, run,
-};
+use mainstem_jobs::{Body, Clock, Faults, Job, JobError, MemoryLog, Output, State, Status, run};
 use mainstem_protocol::Str;
 
 /// Writes as many megabytes as each record says.
@@ -21,23 +19,24 @@ impl Body for Megabytes {
 
     fn step(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         _: &mut Clock,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), TooMuch> {
         let million = Bytes::from(vec![b'x'; 1 << 20]);
-        for record in records {
+        for record in records.to_vec() {
             let value = record.value.clone().unwrap();
             let count: usize = std::str::from_utf8(&value).unwrap().parse().unwrap();
             state.put(Bytes::from(record.offset.to_string()), value);
             for _ in 0..count {
-                output.write(OutputRecord {
-                    topic: Str::from_static("large"),
+                output.write(&NewRecord {
+                    topic: &Str::from_static("large"),
                     partition: None,
                     timestamp: 0,
                     key: None,
-                    value: Some(million.clone()),
+                    value: Some(&million),
+                    headers: &[],
                 });
                 if output.is_full() {
                     return Err(TooMuch);

@@ -4,14 +4,11 @@ use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::executor::block_on;
 use futures::future::join;
-use mainstem_client::{NewRecord, Record};
+use mainstem_client::{NewRecord, RecordList};
 use mainstem_jobs::limits::STEP_BYTES;
-use mainstem_jobs::{
-    Body, Clock, Faults, Job, Log, MemoryLog, Output, OutputRecord, State, Status, Timing, run,
-};
+use mainstem_jobs::{Body, Clock, Faults, Job, Log, MemoryLog, Output, State, Status, Timing, run};
 use mainstem_protocol::Str;
 
 use crate::totals::number;
@@ -44,7 +41,7 @@ impl Body for Counting<'_> {
 
     fn step(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         clock: &mut Clock,
         state: &mut State,
         output: &mut Output,
@@ -58,14 +55,15 @@ impl Body for Counting<'_> {
             }
         }
         for (record, count) in records.iter().zip(before..) {
-            clock.observe(record, count + 1);
+            clock.observe(&record, count + 1);
             state.set(b"count", Some((count + 1).to_string().as_bytes()));
-            output.write(OutputRecord {
-                topic: "counts".into(),
+            output.write(&NewRecord {
+                topic: &"counts".into(),
                 partition: None,
                 timestamp: 0,
-                key: Some(Bytes::from(record.offset.to_string())),
-                value: Some(Bytes::from(count.to_string())),
+                key: Some(record.offset.to_string().as_bytes()),
+                value: Some(count.to_string().as_bytes()),
+                headers: &[],
             });
         }
         clock.advance();

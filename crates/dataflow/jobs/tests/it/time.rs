@@ -8,11 +8,10 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::executor::block_on;
 use futures::future::join;
-use mainstem_client::{NewRecord, Record};
+use mainstem_client::{NewRecord, Record, RecordList};
 use mainstem_jobs::limits::{AHEAD_BYTES, STEP_BYTES};
 use mainstem_jobs::{
-    Body, Clock, EventTime, Faults, Job, Log, MemoryLog, Output, OutputRecord, State, Status,
-    Timing, run,
+    Body, Clock, EventTime, Faults, Job, Log, MemoryLog, Output, State, Status, Timing, run,
 };
 use mainstem_protocol::Str;
 
@@ -45,15 +44,15 @@ impl Body for &Sorter {
 
     fn step(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         clock: &mut Clock,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), Infallible> {
-        for record in records {
-            let time = number(record.key.as_deref()).unwrap();
-            match time <= clock.observe(record, time) {
-                true => output.set_aside(record),
+        for record in records.iter() {
+            let time = number(record.key).unwrap();
+            match time <= clock.observe(&record, time) {
+                true => output.set_aside(&record),
                 false => state.put(format!("{time:09}").into(), Bytes::new()),
             }
         }
@@ -69,12 +68,13 @@ impl Body for &Sorter {
         }
         for key in due.into_iter().take(CLOSED_MAX) {
             state.remove(key.clone());
-            output.write(OutputRecord {
-                topic: "sorted".into(),
+            output.write(&NewRecord {
+                topic: &"sorted".into(),
                 partition: None,
                 timestamp: 0,
-                key: Some(key),
+                key: Some(&key),
                 value: None,
+                headers: &[],
             });
         }
         Ok(())

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use bytes::Bytes;
-use mainstem_client::Record;
-use mainstem_jobs::{Body, Clock, MemoryLog, Output, OutputRecord, State};
+use mainstem_client::{NewRecord, RecordList};
+use mainstem_jobs::{Body, Clock, MemoryLog, Output, State};
 use mainstem_protocol::Str;
 
 /// Adds up numbers by key, and writes each new total. Rejects everything else.
@@ -20,25 +20,26 @@ impl Body for Totals {
 
     fn step(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         _: &mut Clock,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), Infallible> {
-        for record in records {
-            let (Some(key), Some(added)) = (&record.key, number(record.value.as_deref())) else {
-                output.reject(record, "not a number");
+        for record in records.iter() {
+            let (Some(key), Some(added)) = (record.key, number(record.value)) else {
+                output.reject(&record, "not a number");
                 continue;
             };
             let total = number(state.get(key)).unwrap_or(0) + added;
             let total = Bytes::from(total.to_string());
-            state.put(key.clone(), total.clone());
-            output.write(OutputRecord {
-                topic: Str::from_static("totals"),
+            state.set(key, Some(&total));
+            output.write(&NewRecord {
+                topic: &Str::from_static("totals"),
                 partition: None,
                 timestamp: record.timestamp,
-                key: Some(key.clone()),
-                value: Some(total),
+                key: Some(key),
+                value: Some(&total),
+                headers: &[],
             });
         }
         Ok(())

@@ -1,13 +1,12 @@
-//! Hands out whole batches, for a reader that needs no [`Record`] for each of their records.
+//! Hands out whole batches, for a reader that unpacks their records on several threads.
 
 use std::ops::Range;
 use std::time::Duration;
 
-use mainstem_protocol::batch::{BatchError, RecordRef, Records};
-use mainstem_protocol::compress::CompressError;
+use mainstem_protocol::batch::{BatchError, Records};
 
 use super::state::Taken;
-use super::{Chunk, Consumer, Place, ReadError, Record};
+use super::{Chunk, Consumer, PackedRecords, Place, ReadError, RecordList};
 use crate::limits::POLL_BYTES;
 
 /// The visible batches of a partition in a range of offsets. The first one can begin before the range.
@@ -70,32 +69,13 @@ impl Consumer {
     }
 }
 
-impl Record {
-    /// A record of this batch, which shares its bytes. It adds its memory to `used`, and fails if that exceeds the limit.
-    #[inline]
-    pub fn of(
-        place: &Place,
-        (batch, record): (&Records, &RecordRef<'_>),
-        (used, limit_bytes): (&mut usize, usize),
-    ) -> Result<Self, BatchError> {
-        *used += Self::overhead(record.headers.len());
-        if *used > limit_bytes {
-            let codec = batch.header().attributes.codec()?;
-            return Err(CompressError::TooLarge { codec, limit_bytes }.into());
+impl Fetched {
+    /// The records in its range. It fails if a batch is corrupt, or if its records need more memory than `limit_bytes`.
+    pub fn records(&self, limit_bytes: usize) -> Result<RecordList, BatchError> {
+        let mut packed = PackedRecords::with_capacity(self.place.clone(), 0);
+        for batch in &self.batches {
+            packed.push_batch(batch, self.range.clone(), limit_bytes)?;
         }
-        let (share, mut headers) = (|part| batch.share(part), Vec::new());
-        if !record.headers.is_empty() {
-            let all = record.headers.iter();
-            headers.extend(all.map(|it| (share(it.key), it.value.map(share))));
-        }
-        Ok(Self {
-            topic: place.0.clone(),
-            partition: place.1,
-            offset: record.offset,
-            timestamp: record.timestamp,
-            key: record.key.map(share),
-            value: record.value.map(share),
-            headers,
-        })
+        Ok(packed.into())
     }
 }

@@ -11,7 +11,7 @@ use mainstem_protocol::batch::{
 };
 use mainstem_protocol::messages::fetch_response::AbortedTransaction;
 
-use super::{Isolation, Place, Record};
+use super::{Isolation, PackedRecords, Place};
 use crate::limits::UNPACK_BYTES_MAX;
 
 /// Fetched batches that aren't handed out yet.
@@ -62,13 +62,20 @@ impl Chunk {
     /// Decodes the next batch. Returns its header, or `None` if there is no batch.
     pub(crate) fn next_batch(
         &mut self,
-        found: &mut Vec<Record>,
+        found: &mut PackedRecords,
         bytes_max: usize,
     ) -> Result<Option<BatchHeader>, BatchError> {
-        let before = found.len();
+        let before = found.count();
         // The batch is read as a whole or not at all.
-        self.advance(|chunk, header, batch| chunk.decode(header, batch, found, bytes_max))
-            .inspect_err(|_| found.truncate(before))
+        self.advance(|chunk, header, batch| {
+            // The batch can start before the position.
+            found.push_batch(
+                &records(header, batch, bytes_max)?,
+                chunk.position..i64::MAX,
+                bytes_max,
+            )
+        })
+        .inspect_err(|_| found.truncate(before))
     }
 
     /// Like [`Self::next_batch`], but only unpacks the batch. Returns its size.
@@ -154,25 +161,5 @@ impl Chunk {
         let is_aborted =
             header.attributes.is_transactional() && self.aborting.contains(&header.producer_id);
         Ok(!is_aborted)
-    }
-
-    fn decode(
-        &self,
-        header: &BatchHeader,
-        batch: &Bytes,
-        found: &mut Vec<Record>,
-        bytes_max: usize,
-    ) -> Result<(), BatchError> {
-        let unpacked = records(header, batch, bytes_max)?;
-        let mut used = 0;
-        for record in unpacked.iter() {
-            let record = record?;
-            // The batch can start before the position.
-            if record.offset >= self.position {
-                let memory = (&mut used, bytes_max);
-                found.push(Record::of(&self.place, (&unpacked, &record), memory)?);
-            }
-        }
-        Ok(())
     }
 }

@@ -8,7 +8,10 @@ mod boundary;
 mod chunk;
 mod error;
 mod fetcher;
+mod list;
+mod packed;
 mod peek;
+mod record;
 mod state;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -16,12 +19,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use bytes::Bytes;
 use mainstem_protocol::Str;
 use mainstem_stdx::{CollectMap, OrderedMap, lock};
 use tokio::sync::Notify;
 
-use crate::limits::{METADATA_LAG, POLL_BYTES, POLL_BYTES_ENOUGH, UNPACK_BYTES_MAX};
+use crate::limits::{METADATA_LAG, POLL_BYTES, UNPACK_BYTES_MAX};
 use crate::pool::Connections;
 use crate::{ClientError, Cluster, OffsetSpec};
 use boundary::Boundary;
@@ -30,7 +32,10 @@ use state::{State, Taken};
 
 pub use batches::Fetched;
 pub use error::ReadError;
+pub use list::{RecordList, RecordRun};
+pub use packed::PackedRecords;
 pub use peek::Unread;
+pub use record::{BorrowedRecord, Record};
 
 /// A partition of a topic.
 pub(crate) type Place = (Str, i32);
@@ -96,25 +101,6 @@ pub enum Start {
     Time(i64),
 }
 
-/// A record.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
-    /// Topic.
-    pub topic: Str,
-    /// Partition.
-    pub partition: i32,
-    /// Offset.
-    pub offset: i64,
-    /// Timestamp in milliseconds.
-    pub timestamp: i64,
-    /// Key.
-    pub key: Option<Bytes>,
-    /// Value.
-    pub value: Option<Bytes>,
-    /// Headers.
-    pub headers: Vec<(Bytes, Option<Bytes>)>,
-}
-
 /// What the consumer and its task share.
 #[derive(Debug)]
 struct Shared {
@@ -142,8 +128,9 @@ impl Shared {
 /// Records of one partition that are decoded, but not handed out yet.
 #[derive(Debug)]
 struct Ready {
-    place: Place,
-    count: usize,
+    records: PackedRecords,
+    /// Those that `next` has returned.
+    taken: usize,
     /// The position after them.
     next: i64,
     /// The leader epoch of their last batch.
@@ -159,8 +146,6 @@ pub struct Consumer {
     boundaries: OrderedMap<Place, Boundary>,
     gaps: BTreeMap<Place, i64>,
     ready: VecDeque<Ready>,
-    /// The records of all that is ready, in one list, so that `poll` copies none.
-    records: VecDeque<Record>,
 }
 
 impl Drop for Consumer {
@@ -194,7 +179,6 @@ impl Consumer {
             boundaries: OrderedMap::new(),
             gaps: BTreeMap::new(),
             ready: VecDeque::new(),
-            records: VecDeque::new(),
         }
     }
 
@@ -252,17 +236,12 @@ impl Consumer {
 
     /// Drops what is decoded of a partition.
     fn forget(&mut self, place: &Place) {
-        if self.ready.iter().any(|ready| ready.place == *place) {
-            self.ready.retain(|ready| ready.place != *place);
-            self.records
-                .retain(|record| record.partition != place.1 || record.topic != place.0);
-        }
+        self.ready.retain(|ready| ready.records.place != *place);
     }
 
     /// Stops reading all partitions.
     pub fn clear(&mut self) {
         self.ready.clear();
-        self.records.clear();
         self.shared.state().clear();
         self.positions.clear();
         self.epochs.clear();
@@ -273,7 +252,7 @@ impl Consumer {
     pub fn pause(&mut self, topic: &Str, partition: i32) {
         let place = (topic.clone(), partition);
         // Decoded records would be handed out, so they are fetched again.
-        if self.ready.iter().any(|ready| ready.place == place)
+        if self.ready.iter().any(|ready| ready.records.place == place)
             && let Some(position) = self.positions.get(&place).copied()
         {
             let epoch = self.epochs.get(&place).copied();
@@ -316,15 +295,27 @@ impl Consumer {
     ///
     /// Cancel-safe: records that aren't returned come with the next call.
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<Record>, ReadError> {
+        Ok(self.poll_list(wait).await?.to_vec())
+    }
+
+    /// The same, for a reader that only borrows its records.
+    pub async fn poll_list(&mut self, wait: Duration) -> Result<RecordList, ReadError> {
         let filled = tokio::time::timeout(wait, self.fill()).await;
         filled.unwrap_or(Ok(()))?;
+        Ok(self.take_ready())
+    }
+
+    fn take_ready(&mut self) -> RecordList {
+        let mut all = RecordList::default();
         for ready in self.ready.drain(..) {
+            let (place, rest) = (&ready.records.place, ready.taken..ready.records.count());
             if let Some(epoch) = ready.epoch {
-                self.epochs.insert(ready.place.clone(), epoch);
+                self.epochs.insert(place.clone(), epoch);
             }
-            self.positions.insert(ready.place, ready.next);
+            self.positions.insert(place.clone(), ready.next);
+            all.push(&Arc::new(ready.records), rest);
         }
-        Ok(std::mem::take(&mut self.records).into())
+        all
     }
 
     /// The next record.
@@ -333,14 +324,15 @@ impl Consumer {
     pub async fn next(&mut self) -> Result<Record, ReadError> {
         loop {
             while let Some(first) = self.ready.front_mut() {
-                let record = self.records.pop_front_if(|_| first.count > 0);
-                first.count = first.count.saturating_sub(1);
-                let is_last = first.count == 0;
+                let count = first.records.count();
+                let record = (first.taken < count).then(|| first.records.share(first.taken));
+                first.taken += 1;
+                let is_last = first.taken >= count;
                 let next = match &record {
                     Some(record) if !is_last => record.offset + 1,
                     _ => first.next,
                 };
-                self.positions.insert(first.place.clone(), next);
+                self.positions.insert(first.records.place.clone(), next);
                 if is_last {
                     self.ready.pop_front();
                 }
@@ -366,7 +358,7 @@ impl Consumer {
     /// Decodes what has arrived. Returns false if nothing has.
     fn decode(&mut self) -> Result<bool, ReadError> {
         let mut bytes = 0;
-        while bytes < POLL_BYTES_ENOUGH {
+        while bytes < POLL_BYTES {
             // Errors come after everything that is good.
             let taken = self.shared.state().take(self.ready.is_empty());
             match taken {
@@ -381,15 +373,15 @@ impl Consumer {
 
     /// Decodes a chunk as far as the limit allows, and puts the rest back. Returns the size of the records.
     fn unpack(&mut self, mut chunk: Chunk) -> usize {
-        let mut records = Vec::from(std::mem::take(&mut self.records));
-        let (before, mut bytes) = (records.len(), 0);
-        records.reserve(chunk.count_records().min(POLL_BYTES / size_of::<Record>()));
+        let count = chunk.count_records().min(POLL_BYTES / size_of::<Record>());
+        let (mut records, mut bytes) =
+            (PackedRecords::with_capacity(chunk.place.clone(), count), 0);
         let (mut boundary, mut epoch) = (self.boundaries.get_mut(&chunk.place), -1);
         let fault = loop {
             if bytes >= POLL_BYTES {
                 break None;
             }
-            let (count, left, position) = (records.len(), chunk.len(), chunk.position);
+            let (memory, left, position) = (records.memory, chunk.len(), chunk.position);
             match chunk.next_batch(&mut records, self.shared.options.unpack_bytes_max) {
                 Ok(Some(header)) => {
                     epoch = header.leader_epoch;
@@ -399,46 +391,25 @@ impl Consumer {
                         self.gaps.insert(chunk.place.clone(), header.next_offset());
                     }
                     if let Some(boundary) = &mut boundary {
-                        boundary.pass(&header, records.len() > count);
+                        boundary.pass(&header, records.memory > memory);
                     }
-                    let unpacked: usize = records.iter().skip(count).map(Record::size).sum();
-                    bytes += unpacked.max(left - chunk.len());
+                    bytes += (records.memory - memory).max(left - chunk.len());
                 }
                 Ok(None) => break None,
                 Err(cause) => break Some(cause),
             }
         };
         self.ready.push_back(Ready {
-            place: chunk.place.clone(),
-            count: records.len() - before,
+            records,
+            taken: 0,
             next: chunk.position,
             epoch: (self.shared.options.checks_epochs && epoch >= 0).then_some(epoch),
         });
-        self.records = records.into();
         match fault {
             Some(cause) => self.shared.state().damaged(&chunk, cause),
             None => self.shared.state().put_back(chunk),
         }
         bytes
-    }
-}
-
-impl Record {
-    /// At least half of the memory that the record takes.
-    #[inline]
-    pub fn size(&self) -> usize {
-        let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-        let headers = self
-            .headers
-            .iter()
-            .map(|(name, value)| name.len() + length(value));
-        let content = length(&self.key) + length(&self.value) + headers.sum::<usize>();
-        content.max(Self::overhead(self.headers.len()))
-    }
-
-    /// The memory of a record without its content. An empty header takes 2 bytes in a batch, but 64 here.
-    fn overhead(headers: usize) -> usize {
-        size_of::<Self>() + headers * size_of::<(Bytes, Option<Bytes>)>()
     }
 }
 

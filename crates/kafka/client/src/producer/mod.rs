@@ -70,7 +70,7 @@ impl Default for ProducerOptions {
 pub type HeaderSlices<'a> = &'a [(&'a [u8], Option<&'a [u8]>)];
 
 /// A record to send.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NewRecord<'a> {
     /// Topic.
     pub topic: &'a Str,

@@ -10,7 +10,7 @@ use mainstem_protocol::messages::share_fetch_response::AcquiredRecords;
 
 use super::{Acknowledgement, Acquired};
 use crate::Isolation;
-use crate::consumer::{Chunk, Place};
+use crate::consumer::{Chunk, PackedRecords, Place};
 use crate::limits::UNPACK_BYTES_MAX;
 
 const GAP: i8 = 0;
@@ -46,10 +46,13 @@ impl Holding {
             Vec::new(),
             Isolation::ReadUncommitted,
         );
-        let (mut offsets, mut records) = (Vec::new(), Vec::new());
-        while chunk.position <= last && chunk.next_batch(&mut records, UNPACK_BYTES_MAX)?.is_some()
-        {
-            for record in records.drain(..) {
+        let mut offsets = Vec::new();
+        while chunk.position <= last {
+            let mut records = PackedRecords::with_capacity(place.clone(), 0);
+            if chunk.next_batch(&mut records, UNPACK_BYTES_MAX)?.is_none() {
+                break;
+            }
+            for record in (0..records.count()).map(|at| records.share(at)) {
                 let at = ranges.partition_point(|range| range.last_offset < record.offset);
                 if let Some(range) = ranges.get(at).filter(|it| it.first_offset <= record.offset) {
                     offsets.push(record.offset);

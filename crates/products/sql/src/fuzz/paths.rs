@@ -394,12 +394,14 @@ fn compare(case: &Case) -> usize {
         (it.all_doubts(true), it.watermark(), it.bytes())
     });
     for record in &case.records {
-        let pushed = fast.push_directly(record).inspect(|_| taken += 1);
-        let pushed = pushed.unwrap_or_else(|| fast.push_plainly(record));
-        assert_eq!(pushed, plain.push_plainly(record), "{record:?}");
+        let pushed = fast
+            .push_directly(&record.borrowed())
+            .inspect(|_| taken += 1);
+        let pushed = pushed.unwrap_or_else(|| fast.push_plainly(&record.borrowed()));
+        assert_eq!(pushed, plain.push_plainly(&record.borrowed()), "{record:?}");
         assert_eq!(
             (narrow.push(record), seen(&narrow)),
-            (wide.push_plainly(record), seen(&wide)),
+            (wide.push_plainly(&record.borrowed()), seen(&wide)),
             "{record:?}"
         );
         assert_eq!(seen(&fast), seen(&plain), "{record:?}");

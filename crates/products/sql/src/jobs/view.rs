@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use datafusion::sql::sqlparser::ast;
 use mainstem_access::{Grant, Operation, Resource, Rights};
+use mainstem_client::RecordList;
 use mainstem_dialect::meaning::Edition;
 use mainstem_dialect::memory;
 use mainstem_exec::calls::{ServiceOptions, Services};
@@ -322,7 +323,9 @@ impl View {
         registry: Registry,
     ) -> Result<(), SqlError> {
         let mut body = body.with_registry(registry, self.format);
-        body.resolve_schemas(&[]).await.map_err(sql_error)
+        body.resolve_schemas(RecordList::EMPTY)
+            .await
+            .map_err(sql_error)
     }
 
     /// The view's job. `body` is any plan of its query.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use mainstem_client::{NewRecord, Record};
+use mainstem_client::{NewRecord, Record, RecordList};
 use mainstem_dialect::now::run_now;
 use mainstem_jobs::{
     Body, Clock, Faults, Job, JobError, Log, MemoryLog, Output, SamePartitions, State, Status,
@@ -256,7 +256,7 @@ impl Body for Staged<'_> {
         self.prepared.body().is_unfinished(state)
     }
 
-    fn step_size(&mut self, records: &[Record], inputs: &BTreeMap<Str, Topic>) -> usize {
+    fn step_size(&mut self, records: &RecordList, inputs: &BTreeMap<Str, Topic>) -> usize {
         self.prepared.body().step_size(records, inputs)
     }
 
@@ -268,7 +268,7 @@ impl Body for Staged<'_> {
         self.prepared.body().same_partitions()
     }
 
-    fn prepare(&mut self, records: &[Record]) -> impl Future<Output = Result<(), JobError>> {
+    fn prepare(&mut self, records: &RecordList) -> impl Future<Output = Result<(), JobError>> {
         self.unread = records.len();
         if let Some(dice) = &mut self.dice {
             self.step_records = records.len().div_ceil(1 + dice.below(PIECES_MAX) as usize);
@@ -278,7 +278,7 @@ impl Body for Staged<'_> {
 
     fn step(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         clock: &mut Clock,
         state: &mut State,
         output: &mut Output,
@@ -295,7 +295,7 @@ impl Body for Staged<'_> {
         for event in self.closing {
             let end = event.timestamp.saturating_mul(1000);
             if clock.watermark() < end {
-                clock.observe(event, end);
+                clock.observe(&event.borrowed(), end);
             }
         }
         self.prepared.body().step(records, clock, state, output)

@@ -75,7 +75,11 @@ impl Session {
         sample: &Sample,
     ) -> Result<Option<Proposed>, SqlError> {
         let (newest, values) = (sample.newest(), sample.values());
-        let is_plain = newest.is_some_and(|it| Part::value(it).and_then(Part::schema_id).is_none());
+        let is_plain = newest.is_some_and(|it| {
+            Part::value(&it.borrowed())
+                .and_then(Part::schema_id)
+                .is_none()
+        });
         if is_plain && (format.is_debezium() || values.last().is_some_and(|it| is_change_event(it)))
         {
             let key = newest.and_then(|record| record.key.as_deref());

@@ -104,7 +104,7 @@ async fn other_key(
     // Whoever reads the rows reports a registry that fails.
     let is_ready = decoder.prepare(registry, &records).await.is_ok();
     let keys = records.iter().filter(|_| is_ready);
-    let mut keys = Vec::from_iter(keys.filter_map(|record| decoder.record_key(record)));
+    let mut keys = Vec::from_iter(keys.filter_map(|record| decoder.record_key(&record.borrowed())));
     keys.retain(|key| *key != RecordKey::Primary);
     keys.dedup();
     // With the same text around each primary key, no two rows have the same record key.

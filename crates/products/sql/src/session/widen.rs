@@ -105,11 +105,20 @@ async fn cover(
     rows: &mut TopicSchema,
     narrow: &TopicSchema,
 ) -> Result<(), SqlError> {
-    each_record(cluster, narrow, &mut |record| _ = widen(rows, record)).await?;
+    each_record(cluster, narrow, &mut |record| {
+        _ = widen(rows, &record.borrowed());
+    })
+    .await?;
     // A pass of its own, because the last record can decide a type.
     let mut found = None;
     let mut look = |record: &Record| {
-        found = found.or_else(|| rounded(narrow, rows, guessed_row(narrow.format, record)?.0));
+        found = found.or_else(|| {
+            rounded(
+                narrow,
+                rows,
+                guessed_row(narrow.format, &record.borrowed())?.0,
+            )
+        });
     };
     each_record(cluster, narrow, &mut look).await?;
     match found {

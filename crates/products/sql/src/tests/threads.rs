@@ -1,6 +1,6 @@
 //! Runs each step of the other tests twice: alone, and on several threads. Both must write and store the same, in the same order.
 
-use mainstem_client::Record;
+use mainstem_client::{Record, RecordList};
 use mainstem_jobs::{Body, Clock, Output, State, Threads};
 use mainstem_views::body::ViewBody;
 
@@ -22,7 +22,7 @@ pub(super) fn step(
             state.abort();
             state.threads = Threads { count, piece };
             let mut output = Output::with_room(room);
-            body.step(records, clock, state, &mut output)
+            body.step(&RecordList::copy_from(records), clock, state, &mut output)
                 .expect("computes");
             let stored = state
                 .changed(&[])

@@ -146,7 +146,7 @@ fn apply(index: &Index, decoder: &mut Decoder, records: &[Record]) -> Result<(),
     let (schema, mut places) = (index.schema(), Vec::new());
     for record in records {
         let place = RecordPlace::of(record);
-        if decoder.empties_table(record) {
+        if decoder.empties_table(&record.borrowed()) {
             store(index, decoder, std::mem::take(&mut places))?;
             change(index, |rows| rows.clear((place, Instant::now())));
         } else if let Err(cause) = decoder.push(record) {

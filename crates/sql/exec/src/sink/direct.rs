@@ -143,7 +143,7 @@ impl mainstem_jobs::Sink for Direct<'_> {
     fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, SinkError> {
         let mut rejected = Vec::new();
         for (at, record) in records.iter().enumerate() {
-            if self.decoder.empties_table(record) {
+            if self.decoder.empties_table(&record.borrowed()) {
                 self.decoder.finish()?;
                 self.records.clear();
                 self.is_truncated = true;

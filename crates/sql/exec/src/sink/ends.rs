@@ -66,7 +66,10 @@ impl Ends for SinkEnds<'_> {
             let changes = self.job.visible(changes).map_err(Error::fatal)?;
             let mut prints = decoded.with(self.audit.expect(&changes).await.map_err(Error::fatal)?);
             for (at, print) in prints.iter_mut().filter(|it| it.1.is_err()) {
-                if self.decoding.decoder.empties_table(&records[*at])
+                if self
+                    .decoding
+                    .decoder
+                    .empties_table(&records[*at].borrowed())
                     && let Some(truncate) = self.audit.truncate()
                 {
                     *print = Ok(truncate);

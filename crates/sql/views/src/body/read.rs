@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use datafusion::arrow::error::ArrowError;
-use mainstem_client::Record;
+use mainstem_client::RecordList;
 use mainstem_jobs::{Clock, Output, Threads};
 
 use super::ViewBody;
@@ -13,7 +13,7 @@ impl ViewBody {
     /// Returns the rows of each source, and passes their event times to the clock.
     pub(super) fn decode(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         threads: Threads,
         clock: &mut Clock,
         output: &mut Output,
@@ -41,12 +41,12 @@ impl ViewBody {
             read.push(changes);
         }
         for (at, cause) in broken {
-            output.reject(&records[at], cause);
+            output.reject(&records.get(at).expect("it was read"), cause);
         }
         let observe = |(own, record): (Option<i64>, _)| {
-            own.map_or(Clock::START, |own| clock.observe(record, own))
+            own.map_or(Clock::START, |own| clock.observe(&record, own))
         };
-        let by_record = Vec::from_iter(lowest.into_iter().zip(records).map(observe));
+        let by_record = Vec::from_iter(lowest.into_iter().zip(records.iter()).map(observe));
         let decoded = read
             .into_iter()
             .zip(&self.origins)
@@ -88,11 +88,10 @@ impl ViewBody {
     }
 
     /// Moves the watermark after the records are decoded.
-    pub(super) fn advance(&self, records: &[Record], clock: &mut Clock) -> Time {
-        let all = || records.iter().map(|record| record.timestamp);
+    pub(super) fn advance(&self, records: &RecordList, clock: &mut Clock) -> Time {
         let is_dedupe = |stage: &Stage| matches!(stage, Stage::Dedupe(_));
         let needs_median = self.pipeline.stages.iter().any(is_dedupe);
-        let mut times = Vec::from_iter(all().take_while(|_| needs_median));
+        let mut times = Vec::from_iter(records.timestamps().take_while(|_| needs_median));
         let middle = times.len() / 2;
         let median = match times.is_empty() {
             true => 0,
@@ -100,7 +99,7 @@ impl ViewBody {
         };
         Time {
             records: median,
-            newest: all().max().unwrap_or(clock.now()),
+            newest: records.timestamps().max().unwrap_or(clock.now()),
             now: clock.now(),
             watermark_before: clock.watermark(),
             watermark: clock.advance(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_client::Record;
+use mainstem_client::{BorrowedRecord, RecordList};
 use mainstem_jobs::{State, Topic};
 use mainstem_protocol::Str;
 
@@ -13,7 +13,7 @@ impl ViewBody {
     /// The number of records before the first truncate event, or 1 if they start with one.
     pub(super) fn count_until_truncate(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         inputs: &BTreeMap<Str, Topic>,
     ) -> usize {
         let (sources, mut count) = (&self.pipeline.sources, records.len());
@@ -24,8 +24,9 @@ impl ViewBody {
                 .all(|it| it.store.is_some() && it.schema.format.is_debezium())
                 && inputs.get(topic).is_some_and(|it| it.partitions.len() == 1);
             if decoder.is_ordered {
-                let is_truncate = |it: &Record| it.topic == *topic && decoder.empties_table(it);
-                let found = records[..count].iter().position(is_truncate);
+                let is_truncate =
+                    |it: BorrowedRecord<'_>| it.topic == topic && decoder.empties_table(&it);
+                let found = records.iter().take(count).position(is_truncate);
                 count = found.map_or(count, |at| at.max(1));
             }
         }
@@ -33,11 +34,15 @@ impl ViewBody {
     }
 
     /// Returns false unless the record is such an event.
-    pub(super) fn begin_truncate(&mut self, record: &Record, state: &mut State) -> bool {
+    pub(super) fn begin_truncate(
+        &mut self,
+        record: &BorrowedRecord<'_>,
+        state: &mut State,
+    ) -> bool {
         let mut has_begun = false;
         for ((topic, decoder), source) in self.decoders.iter_mut().zip(&self.pipeline.sources) {
             if let Some(store) = &source.store
-                && record.topic == *topic
+                && record.topic == topic
                 && decoder.empties_table(record)
             {
                 truncation::begin(store, state);

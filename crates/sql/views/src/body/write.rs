@@ -3,30 +3,30 @@
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::error::ArrowError;
 use datafusion::common::HashMap;
-use mainstem_client::Record;
-use mainstem_jobs::{Output, OutputRecord, Threads};
+use mainstem_client::{NewRecord, RecordList};
+use mainstem_jobs::{Output, SmallBytes, Threads};
 use mainstem_protocol::Str;
 use mainstem_rows::encode::Cells;
 
 use super::{BodyError, ViewBody};
-use crate::limits::OUTPUT_BUFFER_BYTES;
+use crate::limits::OUTPUT_UNCOUNTED_BYTES;
 use crate::pieces::{Room, joined};
 use crate::registry::{AvroIds, avro_record};
 use crate::stage::{Changes, Tickets};
 
 /// The added rows of a step, as all threads see them.
 struct Added<'a> {
-    topic: &'a str,
+    topic: &'a Str,
     rows: RecordBatch,
     keys: RecordBatch,
     avro: Option<AvroIds>,
     /// See [`ViewBody::by_record`].
     order: Vec<(Option<usize>, usize)>,
-    records: &'a [Record],
+    records: &'a RecordList,
     timestamp: i64,
     /// The keys of the removed rows, and whether an added row has each.
     old_keys: HashMap<&'a [u8], AtomicBool>,
@@ -35,37 +35,38 @@ struct Added<'a> {
 impl Added<'_> {
     /// Stops if the room runs out. The pieces then have more than it holds.
     fn write(&self, piece: Range<usize>, room: &Room) -> Result<Output, ArrowError> {
-        // Threads would fight over the count of references to one name.
-        let (topic, mut output) = (Str::copy_from(self.topic), Output::with_room(usize::MAX));
-        let mut key = encoder(&self.keys, self.avro.and_then(|ids| ids.key))?;
-        let mut value = encoder(&self.rows, self.avro.map(|ids| ids.value))?;
+        let mut output = Output::with_room(usize::MAX);
+        let mut keys = RowEncoder::new(&self.keys, self.avro.and_then(|ids| ids.key))?;
+        let mut values = RowEncoder::new(&self.rows, self.avro.map(|ids| ids.value))?;
         let mut counted = output.room();
-        output.reserve(piece.len());
         for at in piece {
-            if counted - output.room() > OUTPUT_BUFFER_BYTES {
+            if counted - output.room() > OUTPUT_UNCOUNTED_BYTES {
                 if room.take(counted - output.room()).is_none() {
                     break;
                 }
                 counted = output.room();
             }
             let (record, row) = self.order.get(at).copied().unwrap_or((None, at));
-            let key = (self.keys.num_columns() > 0).then(|| key(row).unwrap_or_default());
-            match value(row) {
+            let key = (self.keys.num_columns() > 0).then(|| keys.encode(row).unwrap_or_default());
+            match values.encode(row) {
                 Ok(value) => {
-                    if let Some(is_added) = self.old_keys.get(key.as_deref().unwrap_or_default()) {
+                    if let Some(is_added) = self.old_keys.get(key.unwrap_or_default()) {
                         is_added.store(true, Relaxed);
                     }
                     let from = record.and_then(|at| self.records.get(at));
-                    output.write(OutputRecord {
-                        topic: topic.clone(),
+                    output.write(&NewRecord {
+                        topic: self.topic,
                         partition: from.map(|record| record.partition),
                         timestamp: from.map_or(self.timestamp, |record| record.timestamp),
                         key,
                         value: Some(value),
+                        headers: &[],
                     });
                 }
                 // Such as a timestamp in the year 300,000.
-                Err(cause) => output.reject_row(key.unwrap_or_default(), cause),
+                Err(cause) => {
+                    output.reject_row(Bytes::copy_from_slice(key.unwrap_or_default()), cause);
+                }
             }
         }
         Ok(output)
@@ -76,7 +77,7 @@ impl ViewBody {
     pub(super) fn write(
         &self,
         changes: &Changes,
-        (records, timestamp): (&[Record], i64),
+        (records, timestamp): (&RecordList, i64),
         threads: Threads,
         output: &mut Output,
     ) -> Result<(), BodyError> {
@@ -90,9 +91,10 @@ impl ViewBody {
         );
         let (avro, room) = (self.avro, output.room());
         let old_keys = threads.try_map(threads.pieces(removed.num_rows()), |piece| {
+            let mut keys = RowEncoder::new(&removed, avro.and_then(|ids| ids.key))?;
             // A key that can't be encoded was never written.
-            encoder(&removed, avro.and_then(|ids| ids.key))
-                .map(|key| Vec::from_iter(piece.flat_map(key)))
+            let encoded = piece.flat_map(|row| keys.encode(row).map(SmallBytes::new));
+            Ok::<_, ArrowError>(Vec::from_iter(encoded))
         });
         let old_keys = joined(old_keys?);
         let added = Added {
@@ -123,12 +125,13 @@ impl ViewBody {
                 .iter()
                 .filter(|key| !added.old_keys[&key[..]].load(Relaxed))
             {
-                output.write(OutputRecord {
-                    topic: self.topic.clone(),
+                output.write(&NewRecord {
+                    topic: &self.topic,
                     partition: None,
                     timestamp,
-                    key: Some(key.clone()),
+                    key: Some(key),
                     value: None,
+                    headers: &[],
                 });
             }
         }
@@ -154,28 +157,33 @@ impl ViewBody {
     }
 }
 
-/// Encodes a row by its index: as Avro if there is a schema id, otherwise as JSON.
-fn encoder(
-    rows: &RecordBatch,
+/// Encodes rows as Avro if there is a schema id, and otherwise as JSON.
+struct RowEncoder<'a> {
+    rows: &'a RecordBatch,
     id: Option<i32>,
-) -> Result<impl FnMut(usize) -> Result<Bytes, ArrowError>, ArrowError> {
-    let cells = Cells::new(rows)?;
-    let (mut json, mut shared) = (String::new(), BytesMut::new());
-    Ok(move |row| {
-        if let Some(id) = id {
-            return Ok(avro_record(id, rows, row).into());
+    cells: Cells<'a>,
+    json: String,
+    avro: Vec<u8>,
+}
+
+impl<'a> RowEncoder<'a> {
+    fn new(rows: &'a RecordBatch, id: Option<i32>) -> Result<Self, ArrowError> {
+        Ok(Self {
+            rows,
+            id,
+            cells: Cells::new(rows)?,
+            json: String::new(),
+            avro: Vec::new(),
+        })
+    }
+
+    fn encode(&mut self, row: usize) -> Result<&[u8], ArrowError> {
+        if let Some(id) = self.id {
+            self.avro = avro_record(id, self.rows, row);
+            return Ok(&self.avro);
         }
-        json.clear();
-        cells.write_json(row, &mut json)?;
-        // A long row could leave much of a buffer unused.
-        if json.len() > OUTPUT_BUFFER_BYTES / 8 {
-            return Ok(Bytes::copy_from_slice(json.as_bytes()));
-        }
-        if shared.capacity() < json.len() {
-            let all_rows = json.len().saturating_mul(rows.num_rows());
-            shared = BytesMut::with_capacity(all_rows.min(OUTPUT_BUFFER_BYTES));
-        }
-        shared.extend_from_slice(json.as_bytes());
-        Ok(shared.split().freeze())
-    })
+        self.json.clear();
+        self.cells.write_json(row, &mut self.json)?;
+        Ok(self.json.as_bytes())
+    }
 }

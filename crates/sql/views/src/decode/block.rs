@@ -5,12 +5,12 @@ use std::ops::Range;
 
 use datafusion::arrow::array::ArrayRef;
 use datafusion::common::{DataFusionError, Result};
-use mainstem_client::{ClientError, ConsumerOptions, Fetched, ReadError, Record};
+use mainstem_client::{ClientError, ConsumerOptions, Fetched, ReadError, RecordList};
 use mainstem_dialect::limits::{BATCH_ROWS, SLICE_BYTES};
 use mainstem_dialect::meaning::digits;
 use mainstem_dialect::memory::{cancel_alike, check_cancelled};
 use mainstem_jobs::Threads;
-use mainstem_protocol::batch::{BatchError, RecordRef, Records};
+use mainstem_protocol::batch::BatchError;
 use mainstem_registry::{Registry, RegistryError};
 use mainstem_schema::SchemaType;
 use mainstem_schema::wire::SchemaId;
@@ -24,8 +24,8 @@ use super::{Cause, Decoder, writers};
 #[derive(Debug)]
 pub struct Piece {
     fetched: Fetched,
-    /// Only if the format has schema ids, which must be loaded first.
-    records: Vec<Record>,
+    /// The thread that decodes them unpacks them, unless their schemas must be loaded first.
+    records: RecordList,
     schemas: Vec<(SchemaId, Option<u64>)>,
 }
 
@@ -102,27 +102,20 @@ impl Piece {
     fn new(fetched: Fetched) -> Self {
         Self {
             fetched,
-            records: Vec::new(),
+            records: RecordList::default(),
             schemas: Vec::new(),
         }
     }
 
-    /// Visits the records in the range.
-    #[inline]
-    fn walk(
-        fetched: &Fetched,
-        mut visit: impl FnMut(&Records, &RecordRef<'_>) -> Result<(), BatchError>,
-    ) -> Result<()> {
-        let walked = fetched.batches.iter().try_for_each(|batch| {
-            for record in batch.iter() {
-                let record = record?;
-                if fetched.range.contains(&record.offset) {
-                    visit(batch, &record)?;
-                }
-            }
-            Ok(())
-        });
-        walked.map_err(|cause| corrupt(fetched, cause))
+    /// Unpacks its records, unless that is done.
+    fn unpack(&mut self) -> Result<()> {
+        if self.records.is_empty() {
+            let records = self
+                .fetched
+                .records(ConsumerOptions::default().unpack_bytes_max);
+            self.records = records.map_err(|cause| corrupt(&self.fetched, cause))?;
+        }
+        Ok(())
     }
 }
 
@@ -168,13 +161,7 @@ impl Decoder {
     }
 
     async fn load_schemas(&mut self, piece: &mut Piece, registry: &Registry) -> Result<()> {
-        let (fetched, mut used) = (&piece.fetched, 0);
-        let limit = ConsumerOptions::default().unpack_bytes_max;
-        Piece::walk(fetched, |batch, it| {
-            let record = Record::of(&fetched.place, (batch, it), (&mut used, limit))?;
-            piece.records.push(record);
-            Ok(())
-        })?;
+        piece.unpack()?;
         let ids = writers::ids(&self.schema.topic, &piece.records, &|_| true);
         piece.schemas = self.fingerprints(ids, registry).await?;
         Ok(())
@@ -200,29 +187,19 @@ impl Decoder {
         Ok(ids.is_empty() || self.fingerprints(ids, registry).await? == findings.schemas)
     }
 
-    fn read_block(&mut self, piece: Piece) -> Result<Block> {
+    fn read_block(&mut self, mut piece: Piece) -> Result<Block> {
+        piece.unpack()?;
         let (fetched, had_lost) = (&piece.fetched, digits::take_warning());
         self.doubts = Doubts::new(self.schema.columns.len());
         self.layout = Layout::default();
         self.reserve(piece.offsets().min(BATCH_ROWS));
-        let (mut broken, mut record_bytes, mut used) = (Vec::new(), 0, 0);
-        let limit = ConsumerOptions::default().unpack_bytes_max;
-        let mut push = |decoder: &mut Self, record: &Record| {
-            if let Err(cause) = decoder.push(record) {
-                broken.push((record.offset, cause));
-            }
-        };
-        Piece::walk(fetched, |batch, it| {
+        let (mut broken, mut record_bytes) = (Vec::new(), 0);
+        for it in piece.records.iter() {
             record_bytes += it.key.map_or(0, <[u8]>::len) + it.value.map_or(0, <[u8]>::len);
-            if piece.records.is_empty() && !self.push_in_batch(fetched.place.1, it) {
-                push(
-                    self,
-                    &Record::of(&fetched.place, (batch, it), (&mut used, limit))?,
-                );
+            if let Err(cause) = self.push_borrowed(&it) {
+                broken.push((it.offset, cause));
             }
-            Ok(())
-        })?;
-        piece.records.iter().for_each(|record| push(self, record));
+        }
         let (rows, lost_digits) = (self.finish()?.rows, digits::take_warning());
         had_lost.inspect(|_| digits::note_loss());
         let is_protobuf = self.schema.format.schema_type() == Some(SchemaType::Protobuf);

@@ -5,7 +5,7 @@ mod step;
 use datafusion::arrow::array::ArrayRef;
 use datafusion::arrow::error::ArrowError;
 use datafusion::common::Result;
-use mainstem_client::Record;
+use mainstem_client::BorrowedRecord;
 
 use super::Cause;
 use super::value::Value;
@@ -99,7 +99,7 @@ impl Computer {
         &mut self,
         stored: &[Value<'_>],
         system: &[Value<'_>; SYSTEM_COLUMNS.len()],
-        record: &Record,
+        record: &BorrowedRecord<'_>,
     ) -> Result<Option<i64>, Cause> {
         self.values.clear();
         mainstem_dialect::memory::refill();

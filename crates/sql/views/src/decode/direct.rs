@@ -11,7 +11,7 @@ mod simple;
 
 use std::borrow::Cow;
 
-use mainstem_client::Record;
+use mainstem_client::BorrowedRecord;
 use mainstem_schema::{Cell, Schema};
 
 use super::doubts::Doubts;
@@ -51,18 +51,15 @@ struct Reading<'r> {
     mapping: &'r Mapping,
     doubts: &'r Doubts,
     builders: &'r [ColumnBuilder],
-    record: &'r Record,
+    record: &'r BorrowedRecord<'r>,
     /// True in an envelope or a change event, where a text can stand for a value that wasn't sent.
     is_wrapped: bool,
 }
 
 impl Decoder {
     /// `None` if the record needs the plain path.
-    pub fn push_directly(&mut self, record: &Record) -> Option<Result<(), Cause>> {
-        let parts = [record.key.as_deref(), record.value.as_deref()];
-        let pushed =
-            self.push_by_layout(record.partition, (record.offset, record.timestamp), parts);
-        if pushed.is_some() {
+    pub fn push_directly(&mut self, record: &BorrowedRecord<'_>) -> Option<Result<(), Cause>> {
+        if self.push_by_layout(record).is_some() {
             self.bytes += record.size();
             return Some(Ok(()));
         }
@@ -99,7 +96,7 @@ impl Decoder {
         }
     }
 
-    fn accept(&mut self, row: Row<'_>, record: &Record) -> Result<(), Cause> {
+    fn accept(&mut self, row: Row<'_>, record: &BorrowedRecord<'_>) -> Result<(), Cause> {
         if let Some(mapping) = &self.direct.mapping {
             self.doubts.note_schema(mapping, record.timestamp);
         }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use datafusion::arrow::error::ArrowError;
-use mainstem_client::Record;
+use mainstem_client::BorrowedRecord;
 use mainstem_rows::guess::{decimal, grow, grow_to};
 use mainstem_rows::schema::{ColumnType, Format, TimestampUnit, TopicSchema};
 
@@ -20,8 +20,11 @@ use super::{Decoder, Part, envelope};
 pub type Outgrowth = Arc<OnceLock<(TopicSchema, TopicSchema)>>;
 
 /// The JSON object with the row of a record, and the schema of its envelope.
-pub fn guessed_row(format: Format, record: &Record) -> Option<(&[u8], Option<&str>)> {
-    let value = record.value.as_deref()?;
+pub fn guessed_row<'a>(
+    format: Format,
+    record: &BorrowedRecord<'a>,
+) -> Option<(&'a [u8], Option<&'a str>)> {
+    let value = record.value?;
     match format {
         Format::Json => Some(envelope::open(value)),
         Format::Debezium => match debezium::change(value).ok()? {
@@ -36,7 +39,7 @@ pub fn guessed_row(format: Format, record: &Record) -> Option<(&[u8], Option<&st
 }
 
 /// Widens the columns for the types of a record's schema, or else for its values. Returns true if one has changed.
-pub fn widen(rows: &mut TopicSchema, record: &Record) -> bool {
+pub fn widen(rows: &mut TopicSchema, record: &BorrowedRecord<'_>) -> bool {
     let (row, schema) = match guessed_row(rows.format, record) {
         Some((row, Some(schema))) => (row, schema),
         Some((row, None)) => return grow(rows, row),
@@ -72,7 +75,7 @@ fn variable_decimal(row: &[u8], name: &str) -> Option<ColumnType> {
 impl Decoder {
     /// Called for a record with a field that may not fit its column.
     #[cold]
-    pub(super) fn note_misfit(&self, record: &Record) {
+    pub(super) fn note_misfit(&self, record: &BorrowedRecord<'_>) {
         if let Some(outgrowth) = &self.outgrowth {
             let mut wider = self.schema.clone();
             let mut has_grown = widen(&mut wider, record);

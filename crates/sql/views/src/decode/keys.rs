@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_client::Record;
+use mainstem_client::BorrowedRecord;
 use mainstem_rows::schema::TopicSchema;
 
 use super::json::{self, Fields, Names};
@@ -122,7 +122,7 @@ impl Follower {
     pub(super) fn deleted<'a>(
         &mut self,
         topic: &TopicSchema,
-        (before, record): (&'a [u8], &Record),
+        (before, record): (&'a [u8], &BorrowedRecord<'_>),
         mapping: &Mapping,
     ) -> Result<Vec<Value<'a>>, Cause> {
         let old = self.old_row(topic, before, mapping)?;
@@ -143,13 +143,13 @@ impl Follower {
     }
 
     /// True for the tombstone after an event that has deleted the row.
-    pub(super) fn is_done(&self, tombstone: &Record) -> bool {
+    pub(super) fn is_done(&self, tombstone: &BorrowedRecord<'_>) -> bool {
         let last = self.deleted.get(&tombstone.partition);
-        last.is_some_and(|last| Some(&last[..]) == tombstone.key.as_deref())
+        last.is_some_and(|last| Some(&last[..]) == tombstone.key)
     }
 
     /// Notes a record that writes a row.
-    pub(super) fn note_row(&mut self, record: &Record) {
+    pub(super) fn note_row(&mut self, record: &BorrowedRecord<'_>) {
         if self.other_key.is_some() {
             self.deleted.remove(&record.partition);
             self.has_partitions |= record.partition > 0;

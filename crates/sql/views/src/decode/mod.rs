@@ -31,7 +31,7 @@ use std::sync::{Arc, Mutex};
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::arrow::error::ArrowError;
-use mainstem_client::Record;
+use mainstem_client::{BorrowedRecord, Record};
 use mainstem_registry::{Registry, RegistryError};
 use mainstem_schema::wire;
 use mainstem_sinks::Changes;
@@ -60,7 +60,7 @@ use record_keys::KeyWatch;
 pub use record_keys::RecordKey;
 use value::Scalar;
 pub use writers::Part;
-use writers::Writers;
+use writers::{AnyRecords, Writers};
 
 type Row<'a> = Vec<Value<'a>>;
 
@@ -232,6 +232,14 @@ impl Decoder {
         registry: &Registry,
         records: &[Record],
     ) -> Result<(), RegistryError> {
+        self.prepare_any(registry, &records).await
+    }
+
+    pub(crate) async fn prepare_any(
+        &mut self,
+        registry: &Registry,
+        records: &dyn AnyRecords,
+    ) -> Result<(), RegistryError> {
         self.writers.load(&self.schema, registry, records).await?;
         let is_protobuf = self.schema.format.schema_type() == Some(SchemaType::Protobuf);
         if is_protobuf && self.other_message.is_none() {
@@ -282,6 +290,10 @@ impl Decoder {
     ///
     /// Most records add one row. An event that changes the primary key adds two, and a tombstone that repeats its event may add none.
     pub fn push(&mut self, record: &Record) -> Result<(), Cause> {
+        self.push_borrowed(&record.borrowed())
+    }
+
+    fn push_borrowed(&mut self, record: &BorrowedRecord<'_>) -> Result<(), Cause> {
         if let Some(pushed) = self.push_directly(record) {
             return pushed;
         }
@@ -292,14 +304,14 @@ impl Decoder {
         pushed
     }
 
-    fn wants_key(&self, record: &Record) -> bool {
+    fn wants_key(&self, record: &BorrowedRecord<'_>) -> bool {
         self.schema.is_table()
             && self.watch.wants_key()
             && record.key.is_some()
             && record.value.is_some()
     }
 
-    fn add(&mut self, values: &[Value<'_>], record: &Record) -> Result<(), Cause> {
+    fn add(&mut self, values: &[Value<'_>], record: &BorrowedRecord<'_>) -> Result<(), Cause> {
         self.watch_row(values, record);
         self.compute(values, record)?;
         self.follower.note_row(record);
@@ -310,7 +322,7 @@ impl Decoder {
     }
 
     /// Finds the watermark and the computed values of a row. It adds nothing to the batch.
-    fn compute(&mut self, values: &[Value<'_>], record: &Record) -> Result<(), Cause> {
+    fn compute(&mut self, values: &[Value<'_>], record: &BorrowedRecord<'_>) -> Result<(), Cause> {
         self.watermark = self.watermark_of(values, record)?;
         let Some(reads_key) = self.computer.as_ref().map(|it| it.reads_key()) else {
             return Ok(());
@@ -326,14 +338,14 @@ impl Decoder {
         Ok(())
     }
 
-    fn watch_row(&mut self, values: &[Value<'_>], record: &Record) {
+    fn watch_row(&mut self, values: &[Value<'_>], record: &BorrowedRecord<'_>) {
         // For another key, the follower has a doubt of its own.
         if self.schema.is_table() && !self.follower.has_other_key() {
             self.watch.note_row(&self.schema, values, record.partition);
         }
     }
 
-    fn append(&mut self, values: &[Value<'_>], record: &Record) {
+    fn append(&mut self, values: &[Value<'_>], record: &BorrowedRecord<'_>) {
         for (builder, value) in self.builders.iter_mut().zip(values) {
             builder.push(value);
         }
@@ -349,7 +361,11 @@ impl Decoder {
         }
     }
 
-    fn watermark_of(&self, row: &[Value<'_>], record: &Record) -> Result<Option<i64>, Cause> {
+    fn watermark_of(
+        &self,
+        row: &[Value<'_>],
+        record: &BorrowedRecord<'_>,
+    ) -> Result<Option<i64>, Cause> {
         let Some(watermark) = self.schema.watermark else {
             return Ok(None);
         };
@@ -393,7 +409,7 @@ impl Decoder {
 
 fn system_values<'a>(
     key: Option<Cow<'a, str>>,
-    record: &Record,
+    record: &BorrowedRecord<'_>,
 ) -> [Value<'a>; SYSTEM_COLUMNS.len()] {
     [
         key.map_or(Value::Null, Value::Text),
@@ -422,9 +438,12 @@ fn watermark_at(time: i64, delay: i64, timestamp: i64) -> Result<Option<i64>, Ca
 }
 
 /// The value of a column whose field is null or missing.
-fn stand_in<'a>(origin: &'a Origin, record: &'a Record) -> Result<Option<Scalar<'a>>, Cause> {
+fn stand_in<'a>(
+    origin: &'a Origin,
+    record: &'a BorrowedRecord<'a>,
+) -> Result<Option<Scalar<'a>>, Cause> {
     let header = origin.header.as_ref();
-    let header = header.and_then(|name| wire::header(&record.headers, name));
+    let header = header.and_then(|name| wire::header(record.headers, name));
     match (header, &origin.default) {
         (Some(text), _) => Ok(Some(Scalar::Text(readable(text)))),
         (None, default) => default.as_deref().map(json::scalar).transpose(),

@@ -8,7 +8,7 @@ use std::ops::Range;
 use datafusion::arrow::array::{Array, AsArray, RecordBatch, new_null_array};
 use datafusion::arrow::compute::concat;
 use datafusion::arrow::error::ArrowError;
-use mainstem_client::Record;
+use mainstem_client::RecordList;
 use mainstem_jobs::Threads;
 use mainstem_sinks::Changes;
 use mainstem_stdx::lock;
@@ -29,7 +29,7 @@ impl Decoder {
     /// Decodes the records of its topic, and skips the others. `twin` makes another decoder like this one.
     pub(crate) fn read_all(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         threads: Threads,
         twin: &(dyn Fn() -> Self + Sync),
     ) -> Result<(Changes, Fates), ArrowError> {
@@ -75,31 +75,25 @@ impl Decoder {
 
     fn read_piece(
         &mut self,
-        records: &[Record],
+        records: &RecordList,
         piece: Range<usize>,
     ) -> Result<(Changes, Fates), ArrowError> {
-        let (mut fates, mut is_own) = (Fates::default(), false);
-        let mut topic: &[u8] = &[];
+        let (records, mut fates) = (records.slice(piece.clone()), Fates::default());
         // The records of a join are mostly those of another topic.
-        let first = records
-            .get(piece.start)
-            .filter(|it| it.topic == *self.schema.topic);
-        self.reserve(first.map_or(0, |_| piece.len()));
-        for (at, record) in piece.clone().zip(&records[piece]) {
-            // The records of a fetch share the bytes of their topic's name.
-            if !std::ptr::eq(topic, record.topic.as_bytes()) {
-                topic = record.topic.as_bytes();
-                is_own = topic == self.schema.topic.as_bytes();
-            }
-            if !is_own {
-                continue;
-            }
-            match self.push(record) {
-                Ok(()) => {
-                    fates.origins.resize(self.rows(), at);
-                    fates.watermarks.extend(self.watermark.map(|it| (at, it)));
+        let runs = records.runs().iter();
+        let own = Vec::from_iter(runs.filter(|it| it.place().0 == *self.schema.topic));
+        let count = own.iter().map(|it| it.range().len()).sum();
+        self.reserve(count);
+        fates.origins.reserve(count);
+        for run in own {
+            for (at, record) in (piece.start + run.range().start..).zip(run.iter()) {
+                match self.push_borrowed(&record) {
+                    Ok(()) => {
+                        fates.origins.resize(self.rows(), at);
+                        fates.watermarks.extend(self.watermark.map(|it| (at, it)));
+                    }
+                    Err(cause) => fates.broken.push((at, cause)),
                 }
-                Err(cause) => fates.broken.push((at, cause)),
             }
         }
         Ok((self.finish()?, fates))

@@ -1,6 +1,6 @@
 //! The plain path from a record to its rows: any format, deletions, and the events of databases.
 
-use mainstem_client::Record;
+use mainstem_client::BorrowedRecord;
 use mainstem_rows::schema::Format;
 use mainstem_schema::SchemaType;
 
@@ -12,7 +12,7 @@ use super::{Cause, Decoder, Part, RecordKey, Row, csv, envelope, field, json, ke
 impl Decoder {
     /// The plain path. It handles every record.
     #[inline(never)]
-    pub fn push_plainly(&mut self, record: &Record) -> Result<(), Cause> {
+    pub fn push_plainly(&mut self, record: &BorrowedRecord<'_>) -> Result<(), Cause> {
         if self.wants_key(record) {
             let key = self.record_key(record);
             self.watch.note_key(key.as_ref());
@@ -35,7 +35,7 @@ impl Decoder {
 
     fn push_with(
         &mut self,
-        record: &Record,
+        record: &BorrowedRecord<'_>,
         [key_json, json]: &mut [Vec<u8>; 2],
     ) -> Result<(), Cause> {
         let (change, mapping) = self.change(record, json)?;
@@ -82,7 +82,7 @@ impl Decoder {
         Ok(())
     }
 
-    pub(super) fn delete(&mut self, key: &[Value<'_>], record: &Record) {
+    pub(super) fn delete(&mut self, key: &[Value<'_>], record: &BorrowedRecord<'_>) {
         self.watch_row(key, record);
         let committed = self.committed(record);
         self.append(key, committed.as_ref().unwrap_or(record));
@@ -91,29 +91,29 @@ impl Decoder {
     }
 
     /// The event of a deletion, with the time at which the database made it. Otherwise the connector's lag would decide when a version ends.
-    fn committed(&mut self, record: &Record) -> Option<Record> {
+    fn committed<'a>(&mut self, record: &BorrowedRecord<'a>) -> Option<BorrowedRecord<'a>> {
         let value = Part::value(record);
         let value = value.filter(|_| self.schema.format.is_debezium() && self.has_own_time)?;
         let mut json = Vec::new();
         let event = self.writers.read(value, &mut json);
         let event = event.map_or(value.bytes, |(json, _)| json);
-        Some(Record {
+        Some(BorrowedRecord {
             timestamp: debezium::committed_at(envelope::open(event).0)?,
-            ..record.clone()
+            ..*record
         })
     }
 
     /// True for a truncate event that the caller should apply instead of pushing it. See [`Self::is_ordered`].
-    pub fn empties_table(&mut self, record: &Record) -> bool {
+    pub fn empties_table(&mut self, record: &BorrowedRecord<'_>) -> bool {
         self.is_ordered
             && self.schema.format.is_debezium()
-            && record.key.as_deref().is_none_or(envelope::is_null)
+            && record.key.is_none_or(envelope::is_null)
             && self.schema.is_table()
             && matches!(self.change(record, &mut Vec::new()), Err(Cause::Truncate))
     }
 
     /// `None` if the record doesn't write a row, or is an event of a database.
-    pub fn record_key(&mut self, record: &Record) -> Option<RecordKey> {
+    pub fn record_key(&mut self, record: &BorrowedRecord<'_>) -> Option<RecordKey> {
         if self.schema.format.is_debezium() {
             return None;
         }
@@ -134,7 +134,7 @@ impl Decoder {
     fn update<'a>(
         &mut self,
         (before, after): (Option<&'a [u8]>, &'a [u8]),
-        record: &'a Record,
+        record: &'a BorrowedRecord<'a>,
         mapping: &'a Mapping,
     ) -> Result<(Option<Row<'a>>, Option<Row<'a>>), Cause> {
         let new = self.row(after, record, mapping)?;
@@ -146,7 +146,7 @@ impl Decoder {
 
     fn change<'a>(
         &mut self,
-        record: &'a Record,
+        record: &'a BorrowedRecord<'a>,
         json: &'a mut Vec<u8>,
     ) -> Result<(Change<'a>, Mapping), Cause> {
         let format = self.schema.format;
@@ -179,7 +179,7 @@ impl Decoder {
 
     fn tombstone<'a>(
         &mut self,
-        record: &'a Record,
+        record: &'a BorrowedRecord<'a>,
         json: &'a mut Vec<u8>,
     ) -> Result<(Change<'a>, Mapping), Cause> {
         let key = Part::key(record).filter(|_| self.schema.is_table());
@@ -204,7 +204,7 @@ impl Decoder {
     fn row<'a>(
         &mut self,
         value: &'a [u8],
-        record: &'a Record,
+        record: &'a BorrowedRecord<'a>,
         mapping: &'a Mapping,
     ) -> Result<Row<'a>, Cause> {
         let mut scalars = self.scalars(value, mapping)?;

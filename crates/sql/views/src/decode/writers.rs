@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::{Arc, OnceLock};
 
-use mainstem_client::Record;
+use bytes::Bytes;
+use mainstem_client::{BorrowedRecord, Record, RecordList};
 use mainstem_registry::{Registry, RegistryError};
 use mainstem_rows::schema::{TopicSchema, named};
 use mainstem_schema::Schema;
@@ -16,28 +17,45 @@ use super::mapping::{self, Mapping};
 use super::renames::Renames;
 use crate::limits::WRITER_SCHEMAS_MAX;
 
+/// Records in either of the forms that a consumer returns.
+pub(crate) trait AnyRecords: Sync {
+    fn each(&self) -> Box<dyn Iterator<Item = BorrowedRecord<'_>> + '_>;
+}
+
+impl AnyRecords for &[Record] {
+    fn each(&self) -> Box<dyn Iterator<Item = BorrowedRecord<'_>> + '_> {
+        Box::new(self.iter().map(Record::borrowed))
+    }
+}
+
+impl AnyRecords for RecordList {
+    fn each(&self) -> Box<dyn Iterator<Item = BorrowedRecord<'_>> + '_> {
+        Box::new(self.iter())
+    }
+}
+
 /// The key or the value of a record.
 #[derive(Clone, Copy)]
 pub struct Part<'a> {
     pub(super) bytes: &'a [u8],
-    record: &'a Record,
+    headers: &'a [(Bytes, Option<Bytes>)],
     /// The header that can have its schema id.
     id_header: &'static str,
 }
 
 impl<'a> Part<'a> {
-    pub(super) fn key(record: &'a Record) -> Option<Self> {
+    pub(super) fn key(record: &BorrowedRecord<'a>) -> Option<Self> {
         Some(Self {
-            bytes: record.key.as_deref()?,
-            record,
+            bytes: record.key?,
+            headers: record.headers,
             id_header: KEY_ID_HEADER,
         })
     }
 
-    pub fn value(record: &'a Record) -> Option<Self> {
+    pub fn value(record: &BorrowedRecord<'a>) -> Option<Self> {
         Some(Self {
-            bytes: record.value.as_deref()?,
-            record,
+            bytes: record.value?,
+            headers: record.headers,
             id_header: VALUE_ID_HEADER,
         })
     }
@@ -47,10 +65,7 @@ impl<'a> Part<'a> {
     }
 
     fn locate(self) -> Result<(SchemaId, Cow<'a, [u8]>), wire::WireError> {
-        wire::locate(
-            wire::header(&self.record.headers, self.id_header),
-            self.bytes,
-        )
+        wire::locate(wire::header(self.headers, self.id_header), self.bytes)
     }
 }
 
@@ -65,7 +80,7 @@ impl Writers {
         &mut self,
         topic: &TopicSchema,
         registry: &Registry,
-        records: &[Record],
+        records: &dyn AnyRecords,
     ) -> Result<(), RegistryError> {
         if topic.format.schema_type().is_none() {
             return Ok(());
@@ -125,11 +140,15 @@ impl Writers {
     }
 
     /// A Protobuf message among these records that the columns aren't made for: it lacks one of them, and has a field that none reads.
-    pub(super) fn other_message(&self, topic: &TopicSchema, records: &[Record]) -> Option<String> {
-        let mut own = records.iter().filter(|it| it.topic == *topic.topic);
+    pub(super) fn other_message(
+        &self,
+        topic: &TopicSchema,
+        records: &dyn AnyRecords,
+    ) -> Option<String> {
+        let mut own = records.each().filter(|it| *it.topic == *topic.topic);
         let mut last = None;
         own.find_map(|record| {
-            let ((schema, _), payload) = self.find(Part::value(record)?)?;
+            let ((schema, _), payload) = self.find(Part::value(&record)?)?;
             let Schema::Protobuf(schema) = &**schema else {
                 return None;
             };
@@ -165,11 +184,11 @@ impl Writers {
 /// The schema ids in the records of a topic.
 pub(super) fn ids(
     topic: &str,
-    records: &[Record],
+    records: &dyn AnyRecords,
     is_wanted: &dyn Fn(&SchemaId) -> bool,
 ) -> BTreeSet<SchemaId> {
-    let records = records.iter().filter(|record| record.topic == *topic);
-    let parts = records.flat_map(|record| [Part::key(record), Part::value(record)]);
+    let records = records.each().filter(|record| record.topic == topic);
+    let parts = records.flat_map(|record| [Part::key(&record), Part::value(&record)]);
     let mut ids = BTreeSet::new();
     ids.extend(parts.filter_map(|part| part?.schema_id()).filter(is_wanted));
     ids

@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use mainstem_client::Record;
-use mainstem_stdx::CollectMap;
+use mainstem_client::{RecordList, RecordRun};
+use mainstem_stdx::{CollectMap, OrderedMap};
 
 use super::Driver;
 use crate::clock::ms;
 use crate::group::Board;
 use crate::group::cache::Chunk;
-use crate::intake::size;
 use crate::limits::{
     BATCHED_COMMIT_INTERVAL, CHAINED_STEP_BYTES, COMMIT_INTERVAL, COMMIT_PAUSE, IDLE_WAIT, LOOK,
     SCARCE_STEP_BYTES, SKIPPED_OFFSETS_MIN, SMALL_FETCH_BYTES, STEP_BYTES, STEP_TIME,
@@ -33,12 +32,12 @@ impl<L: Log> Driver<'_, L> {
             let pause = self.pause();
             let is_busy = began.is_some() || self.has_work(&group.board());
             let records = match is_busy {
-                true => self.log.poll(pause).await?,
+                true => self.log.poll_list(pause).await?,
                 false => self.wait_for_records().await?,
             };
             let is_drained = *self.log.positions() == before;
             if !is_drained {
-                bytes += self.store(records, &before);
+                bytes += self.store(&records, &before);
                 before.clone_from(self.log.positions());
             }
             let began = *began.get_or_insert(self.log.now());
@@ -96,7 +95,7 @@ impl<L: Log> Driver<'_, L> {
     }
 
     /// Returns without records if a member or a commit point has news, or if it is time for a look.
-    async fn wait_for_records(&mut self) -> Result<Vec<Record>, LogError> {
+    async fn wait_for_records(&mut self) -> Result<RecordList, LogError> {
         let is_gated = self.gate.is_waiting();
         let may_rest = {
             let board = self.group.board();
@@ -109,15 +108,15 @@ impl<L: Log> Driver<'_, L> {
         let log = &mut *self.log;
         let records = async {
             match (is_gated, may_rest) {
-                (true, _) => log.poll(IDLE_WAIT).await,
+                (true, _) => log.poll_list(IDLE_WAIT).await,
                 (false, true) => log.rest().await,
-                (false, false) => log.poll(LOOK).await,
+                (false, false) => log.poll_list(LOOK).await,
             }
         };
         tokio::select! {
             biased;
-            () = self.group.0.news.notified() => Ok(Vec::new()),
-            Ok(()) = self.points.changed(), if is_gated => Ok(Vec::new()),
+            () = self.group.0.news.notified() => Ok(RecordList::default()),
+            Ok(()) = self.points.changed(), if is_gated => Ok(RecordList::default()),
             records = records => records,
         }
     }
@@ -152,25 +151,16 @@ impl<L: Log> Driver<'_, L> {
     }
 
     /// Puts the records of a poll into the cache, and returns the memory of those from outside the group.
-    fn store(&mut self, mut records: Vec<Record>, before: &Offsets) -> usize {
-        let mut split = BTreeMap::<Place, Vec<Record>>::new();
-        while let Some(last) = records.last() {
-            let place = (last.topic.clone(), last.partition);
-            let is_other = |it: &Record| it.partition != place.1 || it.topic != place.0;
-            let mut run = match records.iter().rposition(is_other) {
-                Some(other) => records.split_off(other + 1),
-                None => std::mem::take(&mut records),
-            };
-            let later = split.entry(place).or_default();
-            run.append(later);
-            *later = run;
+    fn store(&mut self, polled: &RecordList, before: &Offsets) -> usize {
+        let mut runs = OrderedMap::<Place, Vec<&RecordRun>>::new();
+        for run in polled.runs() {
+            runs.entry(run.place().clone()).or_default().push(run);
         }
         let (epochs, mut bytes) = (self.log.epochs(), 0);
         for (place, next) in self.log.positions() {
             let Some(mut start) = before.get(place).copied().filter(|start| start < next) else {
                 continue;
             };
-            let mut records = split.remove(place).unwrap_or_default();
             let is_origin = self.origins.contains_key(&place.0);
             if !is_origin {
                 // Dependents have the group's own records already. The rest are markers, and the records of other producers.
@@ -178,12 +168,12 @@ impl<L: Log> Driver<'_, L> {
                     continue;
                 };
                 start = start.max(first);
-                records.retain(|it| it.offset >= start);
             }
-            // The list of a poll has room for all of its partitions.
-            records.shrink_to_fit();
-            let memory = records.iter().map(size).sum();
-            let chunk = Chunk::new(start..*next, (records, memory), epochs.get(place).copied());
+            let mut records = RecordList::default();
+            for run in runs.get(place).into_iter().flatten() {
+                records.push_offsets(run, start..*next);
+            }
+            let chunk = Chunk::new(start..*next, records, epochs.get(place).copied());
             bytes += if is_origin { chunk.bytes } else { 0 };
             self.has_unread |= !is_origin;
             self.group.board().cache.push(place.clone(), chunk);

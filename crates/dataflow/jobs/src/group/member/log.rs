@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use mainstem_client::{Epochs, NewRecord, NewTopic, Record};
+use mainstem_client::{Epochs, NewRecord, NewTopic, RecordList};
 use mainstem_protocol::Str;
 use tokio::sync::watch;
 
@@ -107,8 +107,8 @@ impl<L: Log> Log for Member<'_, L> {
     }
 
     /// Only for the state topic, before the job joins. See [`Member::read`].
-    async fn poll(&mut self, wait: Duration) -> Result<Vec<Record>, LogError> {
-        self.own.poll(wait).await
+    async fn poll_list(&mut self, wait: Duration) -> Result<RecordList, LogError> {
+        self.own.poll_list(wait).await
     }
 
     fn positions(&self) -> &Offsets {

@@ -1,21 +1,18 @@
 //! How a member reads the records of its turn: from the group's cache, or else from the log.
 
 use std::ops::Range;
-use std::sync::Arc;
 
-use mainstem_client::Record;
-use mainstem_stdx::{CollectMap, lock};
+use mainstem_client::RecordList;
+use mainstem_stdx::CollectMap;
 
 use super::Member;
 use crate::group::Board;
-use crate::group::cache::{Chunk, Part};
-use crate::intake::size;
 use crate::limits::{IDLE_WAIT, STEP_BYTES};
 use crate::log::{Log, LogError, Offsets, Place};
 
 /// Records from the cache.
 pub(super) struct Cached {
-    records: Arc<Vec<Record>>,
+    records: RecordList,
     spans: Vec<Span>,
 }
 
@@ -24,19 +21,11 @@ struct Span {
     place: Place,
     offsets: Range<i64>,
     epoch: Option<i32>,
-    /// The memory of its records.
-    bytes: usize,
 }
 
 impl<L: Log> Member<'_, L> {
-    /// Appends the next records of the turn, and returns their memory. Cancel-safe.
-    ///
-    /// From the cache, it takes about `bytes`. It takes up to twice as much if that is all, because an epoch should be one step.
-    pub(crate) async fn read(
-        &mut self,
-        bytes: usize,
-        records: &mut Arc<Vec<Record>>,
-    ) -> Result<usize, LogError> {
+    /// The next records of the turn. Those from the cache are about `bytes` at most. Cancel-safe.
+    pub(crate) async fn read(&mut self, bytes: usize) -> Result<RecordList, LogError> {
         let (ahead, reading) = (
             self.ahead.take(),
             self.reading.as_ref().expect("it has joined"),
@@ -46,37 +35,24 @@ impl<L: Log> Member<'_, L> {
             next.is_some_and(|next| *next <= span.offsets.start)
                 && reading.goal.get(&span.place) >= Some(&span.offsets.end)
         };
-        let spans = match ahead.filter(|it| records.is_empty() && it.spans.iter().all(is_due)) {
-            Some(ahead) => {
-                *records = ahead.records;
-                ahead.spans
-            }
-            None => {
-                let (parts, spans) =
-                    self.change(|board| take_chunks(board, reading.unread(), bytes))?;
-                if parts.is_empty() {
-                    return self.read_log(Arc::make_mut(records)).await;
-                }
-                match records.is_empty() {
-                    true => *records = lock(&self.group.0.batches).merge(parts),
-                    false => Chunk::copy_all(parts, Arc::make_mut(records)),
-                }
-                spans
-            }
+        let Cached { records, spans } = match ahead.filter(|it| it.spans.iter().all(is_due)) {
+            Some(ahead) => ahead,
+            None => self.change(|board| take_chunks(board, reading.unread(), bytes))?,
         };
+        if spans.is_empty() {
+            return self.read_log().await;
+        }
         let reading = self.reading.as_mut().expect("it has joined");
         for span in &spans {
             reading.advance(&span.place, span.offsets.end, span.epoch);
         }
-        Ok(spans.iter().map(|it| it.bytes).sum())
+        Ok(records)
     }
 
     /// Returns the records of the next turn and the positions after them, if they are cached before the commit that ends this turn is complete.
     ///
     /// No position moves. The next [`Self::read`] returns the same list, unless the turn has changed.
-    pub(crate) async fn read_ahead(
-        &mut self,
-    ) -> Result<Option<(Arc<Vec<Record>>, Offsets)>, LogError> {
+    pub(crate) async fn read_ahead(&mut self) -> Result<Option<(RecordList, Offsets)>, LogError> {
         let job = &self.job.name;
         self.wait_until(|board| {
             !board.has_submission(job) || board.schedule.next_turn(job).is_some()
@@ -93,22 +69,18 @@ impl<L: Log> Member<'_, L> {
             let is_whole = reading.unread_until(&goal).all(is_cached);
             is_whole.then(|| take_chunks(board, reading.unread_until(&goal), STEP_BYTES))
         })?;
-        let Some((parts, spans)) = found.filter(|(parts, _)| !parts.is_empty()) else {
-            return Ok(None);
-        };
-        let mut positions = reading.all.clone();
-        positions.extend(spans.iter().map(|it| (it.place.clone(), it.offsets.end)));
-        let records = lock(&self.group.0.batches).merge(parts);
-        self.ahead = Some(Cached {
-            records: records.clone(),
-            spans,
-        });
-        Ok(Some((records, positions)))
+        self.ahead = found.filter(|it| !it.spans.is_empty());
+        Ok(self.ahead.as_ref().map(|Cached { records, spans }| {
+            let mut positions = reading.all.clone();
+            positions.extend(spans.iter().map(|it| (it.place.clone(), it.offsets.end)));
+            (records.clone(), positions)
+        }))
     }
 
-    async fn read_log(&mut self, records: &mut Vec<Record>) -> Result<usize, LogError> {
+    async fn read_log(&mut self) -> Result<RecordList, LogError> {
+        let mut records = RecordList::default();
         let (Some(reading), Some(turn)) = (&mut self.reading, &mut self.turn) else {
-            return Ok(0);
+            return Ok(records);
         };
         let wanted = reading
             .unread()
@@ -116,23 +88,17 @@ impl<L: Log> Member<'_, L> {
         let wanted = wanted.collect_map();
         turn.reads_log = true;
         self.own.assign(&reading.topics, &wanted);
-        let mut more = self.own.poll(IDLE_WAIT).await?;
+        for run in self.own.poll_list(IDLE_WAIT).await?.runs() {
+            records.push_offsets(run, i64::MIN..reading.goal[run.place()]);
+        }
         let epochs = self.own.epochs();
         for (place, next) in self.own.positions() {
             let end = reading.goal[place];
-            if *next > end {
-                more.retain(|it| it.offset < end || it.partition != place.1 || it.topic != place.0);
-            }
             if *next > wanted[place] {
                 reading.advance(place, end.min(*next), epochs.get(place).copied());
             }
         }
-        let added = more.iter().map(size).sum();
-        match records.is_empty() {
-            true => *records = more,
-            false => records.append(&mut more),
-        }
-        Ok(added)
+        Ok(records)
     }
 
     /// Call it once the turn has nothing left to read. Compaction may have removed records that only later ones replace.
@@ -160,7 +126,7 @@ fn take_chunks<'a>(
     board: &mut Board,
     wanted: impl Iterator<Item = (&'a Place, Range<i64>)>,
     bytes: usize,
-) -> (Vec<Part>, Vec<Span>) {
+) -> Cached {
     let mut chunks = Vec::new();
     for (place, range) in wanted {
         let found = board.cache.find(place, range.clone());
@@ -175,7 +141,7 @@ fn take_chunks<'a>(
             taken - it.bytes < bytes
         });
     }
-    let (mut parts, mut spans) = (Vec::new(), Vec::new());
+    let (mut records, mut spans) = (RecordList::default(), Vec::new());
     for (place, range, chunk) in chunks {
         let offsets = chunk.range.start.max(range.start)..chunk.range.end.min(range.end);
         if board.schedule.count_readers(&place.0) == 1 {
@@ -185,9 +151,10 @@ fn take_chunks<'a>(
             place: place.clone(),
             offsets,
             epoch: chunk.epoch,
-            bytes: chunk.bytes_in(&range),
         });
-        parts.push((chunk, range));
+        for run in chunk.records.runs() {
+            records.push_offsets(run, range.clone());
+        }
     }
-    (parts, spans)
+    Cached { records, spans }
 }

@@ -1,9 +1,8 @@
 //! How a member hands its records to the driver and to its dependents, and ends its turn.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use mainstem_client::Record;
+use mainstem_client::PackedRecords;
 use mainstem_protocol::Str;
 
 use super::{Member, Reading};
@@ -12,10 +11,9 @@ use crate::group::Board;
 use crate::group::cache::Chunk;
 use crate::group::schedule::Outcome;
 use crate::group::submission::{Records, Submission};
-use crate::intake::size;
 use crate::limits::{MEMBER_WAIT, OUTPUT_BYTES};
 use crate::log::{Log, LogError, Offsets};
-use crate::output::Results;
+use crate::write_buffer::WriteBuffer;
 
 impl<L: Log> Member<'_, L> {
     /// Says that the next commit is the last one for the records that were read. If they reach the goal, it ends the turn.
@@ -27,7 +25,7 @@ impl<L: Log> Member<'_, L> {
 
     /// Adds the results of a step to the next commit, which must be one of a turn. That commit only hands in its records, so that the job
     /// can work meanwhile. Call [`Self::await_commit`] before the next one.
-    pub(crate) fn set_results(&mut self, results: Results) {
+    pub(crate) fn set_results(&mut self, results: WriteBuffer) {
         assert!(self.commits_with_group, "a job joins before its first step");
         self.results = Some(results);
     }
@@ -46,7 +44,7 @@ impl<L: Log> Member<'_, L> {
         };
         // Readers must get the new version before anybody learns that the job has caught up.
         if self.change(|board| board.schedule.is_partial(job))? {
-            let nothing = Records::new(Results::default(), std::iter::empty());
+            let nothing = Records::new(WriteBuffer::default(), std::iter::empty());
             self.hand_in(nothing, None, Some(outcome), is_slow)?;
             return self.await_commit().await;
         }
@@ -71,7 +69,7 @@ impl<L: Log> Member<'_, L> {
                         && !board.contested.contains(output);
                     is_passed.then(|| board.schedule.outputs.count_partitions(output))
                 })?;
-                count.and_then(|count| records.route(output, count, turn.epoch))
+                count.and_then(|count| records.results.route(output, count, turn.epoch))
             }
             _ => None,
         };
@@ -116,7 +114,7 @@ impl<L: Log> Member<'_, L> {
     fn hand_in(
         &self,
         mut records: Records,
-        routed: Option<Vec<Vec<Record>>>,
+        routed: Option<Vec<PackedRecords>>,
         outcome: Option<Outcome>,
         is_slow: bool,
     ) -> Result<(), LogError> {
@@ -180,28 +178,24 @@ impl<L: Log> Member<'_, L> {
 fn predict(
     board: &mut Board,
     output: &Str,
-    routed: Vec<Vec<Record>>,
+    routed: Vec<PackedRecords>,
     all: &mut Records,
 ) -> Offsets {
     let mut expected = Offsets::new();
-    for (partition, mut records) in (0..).zip(routed).filter(|it| !it.1.is_empty()) {
+    for (partition, mut records) in (0..).zip(routed).filter(|it| it.1.count() > 0) {
         let (place, count) = (
             (output.clone(), partition),
-            i64::try_from(records.len()).unwrap_or(0),
+            i64::try_from(records.count()).unwrap_or(0),
         );
         let Some(range) = board.schedule.outputs.predict(&place, count) else {
-            all.share(Arc::new(records));
+            all.shared.append(&records.into());
             continue;
         };
-        let mut bytes = 0;
-        for (record, offset) in records.iter_mut().zip(range.end - count..) {
-            record.offset = offset;
-            bytes += size(record);
-        }
+        records.set_offsets(range.end - count);
         expected.insert(place.clone(), range.end);
-        let chunk = Chunk::new(range, (records, bytes), None);
-        all.share(chunk.records.clone());
-        board.cache.push(place, chunk);
+        let records = records.into();
+        all.shared.append(&records);
+        board.cache.push(place, Chunk::new(range, records, None));
     }
     expected
 }

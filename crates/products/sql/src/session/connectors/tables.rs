@@ -184,7 +184,7 @@ impl Session {
         if schema.columns.iter().any(is_decimal) {
             let mut wide = schema.clone();
             for record in self.sample(topic).await?.records() {
-                widen(&mut wide, record);
+                widen(&mut wide, &record.borrowed());
             }
             for (column, wider) in schema.columns.iter_mut().zip(wide.columns) {
                 if is_decimal(column) && is_decimal(&wider) {

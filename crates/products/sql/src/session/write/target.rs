@@ -73,7 +73,7 @@ impl Session {
             _ => Sample::of_newest(&connected.cluster, &rows.topic).await?,
         };
         let newest = sample.newest().cloned();
-        let value = newest.as_ref().and_then(Part::value);
+        let value = newest.as_ref().and_then(|it| Part::value(&it.borrowed()));
         let is_plain_json = rows.format == Format::Registry(mainstem_schema::SchemaType::Json)
             && value.and_then(Part::schema_id).is_none();
         let foreign = match rows.format {

@@ -1,5 +1,6 @@
 //! The cost of a change follows the change. The tests count rows, not time.
 
+use mainstem_client::RecordList;
 use mainstem_jobs::{Body, Output};
 use mainstem_views::limits::{KEY_ROWS, SPREAD_BYTES};
 
@@ -89,7 +90,7 @@ fn one_update_of_very_many_rows_takes_several_steps() {
         assert_eq!(rows, [r#"{"name":"b","n":1999}"#, r#"{"name":"o","n":1}"#]);
         let mut output = Output::default();
         let stepped = (view.body).step(
-            &[],
+            RecordList::EMPTY,
             &mut mainstem_jobs::Clock::at(0),
             &mut view.state,
             &mut output,

@@ -1,6 +1,6 @@
 //! Difficult input: broken records, nulls everywhere, values out of range, skewed keys, and records that change their form.
 
-use mainstem_client::Record;
+use mainstem_client::{Record, RecordList};
 use mainstem_jobs::{Body, Clock, Output, State};
 use mainstem_views::body::{BodyError, ViewBody};
 use mainstem_views::limits::KEY_ROWS;
@@ -192,7 +192,12 @@ fn the_state_of_another_query_is_refused() {
     let mut state = State::default();
     let mut step = |query: &str| {
         let mut body = view(query).expect("plans").0;
-        let done = body.step(&[], &mut Clock::at(0), &mut state, &mut Output::default());
+        let done = body.step(
+            RecordList::EMPTY,
+            &mut Clock::at(0),
+            &mut state,
+            &mut Output::default(),
+        );
         state.commit();
         done.map_err(|error| error.to_string())
     };
@@ -212,7 +217,12 @@ fn row(table: &'static str, id: i64, k: i64) -> Record {
 /// A view that has this much room for its output, and the error of a step.
 fn too_large(body: &mut ViewBody, records: &[Record], state: &mut State, room: usize) -> BodyError {
     let mut output = Output::with_room(room);
-    let done = body.step(records, &mut Clock::at(0), state, &mut output);
+    let done = body.step(
+        &RecordList::copy_from(records),
+        &mut Clock::at(0),
+        state,
+        &mut output,
+    );
     state.abort();
     let error = done.expect_err("the output is too large");
     assert!(ViewBody::is_too_large(&error), "{error}");
@@ -370,6 +380,11 @@ fn rows_that_fit_alone_must_also_fit_together() {
         .map(|at| event(at, 0, &"x".repeat(1000)))
         .collect();
     let (mut state, mut output) = (State::default(), Output::default());
-    let stepped = body.step(&records, &mut Clock::at(0), &mut state, &mut output);
+    let stepped = body.step(
+        &RecordList::copy_from(&records),
+        &mut Clock::at(0),
+        &mut state,
+        &mut output,
+    );
     assert!(ViewBody::is_too_large(&stepped.unwrap_err()));
 }

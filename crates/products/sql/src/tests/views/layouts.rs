@@ -1,5 +1,6 @@
 //! Pins the layouts of states. A view whose layout changes refuses its state after an upgrade.
 
+use mainstem_client::RecordList;
 use mainstem_dialect::meaning::Edition;
 
 use super::*;
@@ -82,7 +83,12 @@ fn entries_without_a_known_layout_are_refused() {
         let Running { body, state, .. } = &mut view;
         state.put(Bytes::copy_from_slice(&key), Bytes::from_static(b"x"));
         state.commit();
-        let stepped = body.step(&[], &mut Clock::at(0), state, &mut Output::default());
+        let stepped = body.step(
+            RecordList::EMPTY,
+            &mut Clock::at(0),
+            state,
+            &mut Output::default(),
+        );
         let is_refused = matches!(stepped, Err(mainstem_views::body::BodyError::OtherLayout));
         assert!(is_refused, "{key:?}");
         assert_eq!(state.changed(b"").count(), 0, "{key:?}");

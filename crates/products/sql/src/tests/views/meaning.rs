@@ -1,5 +1,6 @@
 //! The results that PostgreSQL gives, from `testdata/meaning.txt`, and what views of the older edition do instead.
 
+use mainstem_client::RecordList;
 use mainstem_dialect::meaning::{Edition, digits, guarded};
 use mainstem_dialect::now::run_now;
 use mainstem_jobs::{Body, Clock, Output, State};
@@ -39,12 +40,17 @@ fn shown(rows: impl IntoIterator<Item = String>) -> String {
 fn as_view(query: &str, records: &[Record], edition: Edition) -> Result<String, SqlError> {
     let (mut body, _) = plan::view_by(&select(query), &topics(), "v", edition)?;
     let (mut state, mut output) = (State::default(), Output::default());
-    let stepped = body.step(records, &mut Clock::at(0), &mut state, &mut output);
+    let stepped = body.step(
+        &RecordList::copy_from(records),
+        &mut Clock::at(0),
+        &mut state,
+        &mut output,
+    );
     stepped.expect("computes");
     assert!(output.rejected().is_empty(), "{query}");
-    let values = output.records().filter_map(|it| it.value.clone());
+    let values = output.records().filter_map(|it| it.value);
     Ok(shown(values.map(|it| {
-        super::without_hidden_key(&String::from_utf8_lossy(&it))
+        super::without_hidden_key(&String::from_utf8_lossy(it))
     })))
 }
 
@@ -171,7 +177,12 @@ fn queries_and_views_warn_if_rounding_leaves_few_digits() {
         assert_eq!(digits::take_warning().is_some(), warns, "{query}");
         let (mut body, _) = plan::view(&select(&query), &topics(), "v").expect("plans");
         let (mut state, mut output) = (State::default(), Output::default());
-        let stepped = body.step(&records, &mut Clock::at(0), &mut state, &mut output);
+        let stepped = body.step(
+            &RecordList::copy_from(&records),
+            &mut Clock::at(0),
+            &mut state,
+            &mut output,
+        );
         stepped.expect("computes");
         assert_eq!(output.doubt.is_some(), warns, "{query}");
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use mainstem_client::Record;
 use mainstem_jobs::{Clock, Output, Rejected, State};
 use mainstem_rows::schema::TopicSchema;
@@ -49,11 +48,11 @@ impl Running {
         let (clock, room) = (&mut Clock::at(self.now), Output::default().room());
         let [lost, output] = threads::step(&mut self.body, records, clock, &mut self.state, room);
         self.warnings.extend_from_slice(lost.warnings());
-        let text = |bytes: &Bytes| String::from_utf8(bytes.to_vec()).expect("JSON");
+        let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("JSON");
         let mut written = Vec::new();
         for record in output.records() {
-            let value = record.value.as_ref().map(text);
-            let Some(key) = record.key.as_ref().map(text) else {
+            let value = record.value.map(text);
+            let Some(key) = record.key.map(text) else {
                 self.events.extend(value);
                 continue;
             };

@@ -208,8 +208,8 @@ impl Running {
         self.late
             .extend(output.late().iter().map(|record| record.offset));
         self.written.extend(output.records().map(|written| Record {
-            key: written.key.clone(),
-            value: written.value.clone(),
+            key: written.key.map(|it| it.to_vec().into()),
+            value: written.value.map(|it| it.to_vec().into()),
             ..record("v", 0, 0, String::new())
         }));
         match output.asks_for_step() {

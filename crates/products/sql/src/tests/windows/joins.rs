@@ -1,6 +1,6 @@
 //! Joins within a time bound, and `DISTINCT ON` by event time. Events with even ids are the source `a`, and the others are `b`.
 
-use mainstem_client::Record;
+use mainstem_client::{Record, RecordList};
 use mainstem_jobs::{Body, Clock, Output, State};
 use mainstem_stdx::Dice;
 
@@ -140,7 +140,7 @@ fn a_pair_that_fails_is_rejected_and_the_others_pass() {
     .body;
     let (records, mut output) = ([0, 1, 3, 5].map(|id| event(id, 0, 0)), Output::default());
     body.step(
-        &records,
+        &RecordList::copy_from(&records),
         &mut Clock::at(0),
         &mut State::default(),
         &mut output,

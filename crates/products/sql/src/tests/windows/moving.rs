@@ -1,5 +1,6 @@
 //! Compares moving averages and other window functions with batch queries, to the last bit of each DOUBLE.
 
+use mainstem_client::RecordList;
 use mainstem_jobs::{Body, Clock, Output, State};
 
 use super::*;
@@ -97,7 +98,7 @@ fn a_row_that_fails_is_in_no_frame() {
     let records = [(1, 1), (0, 2), (2, 3), (3, 4), (-1, END)].map(|(id, ts)| event(id, 0, ts));
     let (mut body, mut output) = (Running::new(sql, &topics()).body, Output::default());
     body.step(
-        &records,
+        &RecordList::copy_from(&records),
         &mut Clock::at(0),
         &mut State::default(),
         &mut output,
@@ -105,7 +106,7 @@ fn a_row_that_fails_is_in_no_frame() {
     .unwrap();
     let written: Vec<_> = output
         .records()
-        .filter_map(|record| record.value.clone())
+        .filter_map(|record| record.value.map(String::from_utf8_lossy))
         .collect();
     assert_eq!(written, [r#"{"s":6}"#, r#"{"s":9}"#, r#"{"s":5}"#]);
     assert_eq!(output.rejected().len(), 1);

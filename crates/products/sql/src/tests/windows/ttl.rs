@@ -1,5 +1,6 @@
 //! `state.ttl`: whatever the steps and the order of partitions, a view equals a batch query that spells out the option, and frees its state.
 
+use mainstem_client::RecordList;
 use mainstem_jobs::{Body, Clock, Output, State};
 use mainstem_stdx::Dice;
 
@@ -102,7 +103,7 @@ fn a_pair_or_total_that_fails_is_rejected() {
             [(0, 0), (1, 1), (3, 2), (5, 3), (-1, END)].map(|(id, time)| event(id, 0, time));
         let (mut body, mut output) = (view(sql).body, Output::default());
         body.step(
-            &records,
+            &RecordList::copy_from(&records),
             &mut Clock::at(0),
             &mut State::default(),
             &mut output,

@@ -1,6 +1,6 @@
 //! The fast path for envelopes and change events. It compares a schema with a known one instead of parsing it, and reads the rows in place.
 
-use mainstem_client::Record;
+use mainstem_client::BorrowedRecord;
 use mainstem_schema::Cell;
 use mainstem_schema::scanner::{Expected, Scanner};
 
@@ -22,7 +22,7 @@ impl Decoder {
     pub(super) fn push_wrapped(
         &mut self,
         value: &[u8],
-        record: &Record,
+        record: &BorrowedRecord<'_>,
     ) -> Option<Result<(), Cause>> {
         let (payload, mapping) = match envelope::is_possible(value) {
             true => self.inline.open_known(value)?,
@@ -40,7 +40,7 @@ impl Decoder {
     pub(super) fn push_binary_event(
         &mut self,
         value: Part<'_>,
-        record: &Record,
+        record: &BorrowedRecord<'_>,
     ) -> Option<Result<(), Cause>> {
         let (writer, payload) = self
             .writers
@@ -68,7 +68,7 @@ impl Decoder {
         &mut self,
         Event(before, after): Event<'_>,
         mapping: &Mapping,
-        record: &Record,
+        record: &BorrowedRecord<'_>,
     ) -> Option<Result<(), Cause>> {
         let key = || Key::new(&self.schema, mapping);
         let old = match before {

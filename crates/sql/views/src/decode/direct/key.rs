@@ -1,6 +1,6 @@
 //! The fast path for the primary key, in a record's key or in the row before a change.
 
-use mainstem_client::Record;
+use mainstem_client::BorrowedRecord;
 use mainstem_rows::scalar::Value;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_schema::Cell;
@@ -19,7 +19,7 @@ pub(super) struct Key<'r, 'a> {
 
 impl Decoder {
     #[inline(never)]
-    pub(super) fn push_tombstone(&mut self, record: &Record) -> Option<()> {
+    pub(super) fn push_tombstone(&mut self, record: &BorrowedRecord<'_>) -> Option<()> {
         let needs_follower = self.schema.format.is_debezium() && !self.follower.has_same_key();
         let key = Part::key(record).filter(|_| self.schema.is_table() && !needs_follower)?;
         let (writer, payload);
@@ -40,7 +40,7 @@ impl Decoder {
         Some(())
     }
 
-    pub(super) fn accept_deletion(&mut self, key: &[Value<'_>], record: &Record) {
+    pub(super) fn accept_deletion(&mut self, key: &[Value<'_>], record: &BorrowedRecord<'_>) {
         self.watermark = None;
         self.delete(key, record);
         self.bytes += record.size();

@@ -4,7 +4,7 @@
 //!
 //! Invariant: it is learned from a record that raised no new doubt, and it takes only values that raise none either.
 
-use mainstem_protocol::batch::RecordRef;
+use mainstem_client::BorrowedRecord;
 use mainstem_rows::scalar::{ColumnBuilder, Value, time, value};
 use mainstem_rows::schema::{ColumnType, SYSTEM_COLUMNS};
 use mainstem_schema::scanner::{Expected, Scanner};
@@ -61,12 +61,15 @@ enum Cell {
 impl Decoder {
     /// Adds the record if it has the layout. Otherwise nothing changes.
     #[inline]
-    pub(in crate::decode) fn push_by_layout(
-        &mut self,
-        partition: i32,
-        (offset, timestamp): (i64, i64),
-        [key, value]: [Option<&[u8]>; 2],
-    ) -> Option<()> {
+    pub(super) fn push_by_layout(&mut self, record: &BorrowedRecord<'_>) -> Option<()> {
+        let BorrowedRecord {
+            partition,
+            offset,
+            timestamp,
+            key,
+            value,
+            ..
+        } = *record;
         let value = value.filter(|_| !self.layout.end.is_empty())?;
         let whole = std::str::from_utf8(value).ok()?;
         self.read_cells(value)?;
@@ -104,13 +107,6 @@ impl Decoder {
         self.doubts.note_schema(&self.by_name, timestamp);
         self.deleted.push(false);
         Some(())
-    }
-
-    /// The same for a record that is still in its batch.
-    #[inline]
-    pub(in crate::decode) fn push_in_batch(&mut self, partition: i32, it: &RecordRef<'_>) -> bool {
-        let pushed = self.push_by_layout(partition, (it.offset, it.timestamp), [it.key, it.value]);
-        pushed.is_some()
     }
 
     #[inline]
