@@ -8,6 +8,9 @@ use mainstem_protocol::Str;
 
 use super::{BorrowedRecord, PackedRecords, Record};
 
+/// The entry of a record, and about what its batch has besides its content.
+const RECORD_OVERHEAD: usize = 48;
+
 /// Records, in the order of each partition.
 #[derive(Clone, Debug, Default)]
 pub struct RecordList {
@@ -44,7 +47,8 @@ impl RecordRun {
     }
 
     fn memory(&self) -> usize {
-        self.packed.memory_of(self.indexes.clone())
+        let saved = self.indexes.len() * (size_of::<Record>() - RECORD_OVERHEAD);
+        self.packed.memory_of(self.indexes.clone()) - saved
     }
 }
 
@@ -132,7 +136,7 @@ impl RecordList {
             .eq(other.runs.iter().map(identity))
     }
 
-    /// The sum of [`BorrowedRecord::memory`].
+    /// About the memory of its records.
     pub fn memory(&self) -> usize {
         self.runs.iter().map(RecordRun::memory).sum()
     }
@@ -229,7 +233,7 @@ mod tests {
             list.memory(),
             wanted
                 .iter()
-                .map(|it| it.borrowed().memory())
+                .map(|it| it.borrowed().memory() - size_of::<Record>() + RECORD_OVERHEAD)
                 .sum::<usize>()
         );
         for at in 0..=wanted.len() {
