@@ -29,6 +29,9 @@ use crate::limits::{
 
 /// Chunks per write call.
 const WRITE_CHUNKS: usize = 64;
+/// Unused bytes before a step. rustls copies it to just after a header of 5 bytes, and both buffers start at a page. On AMD's Zen 3, a copy to
+/// a few bytes further within a page is 20 times slower, and costs more than the cipher.
+const STEP_PADDING: usize = 256;
 
 /// A response, with the memory charged for it and its request.
 pub(super) enum Response {
@@ -210,7 +213,7 @@ pub(super) async fn write_responses(
 struct Unwritten {
     chunks: VecDeque<Chunk>,
     sent_of_first: usize,
-    /// With TLS: the part of the stored batches at the front that was read last.
+    /// With TLS: the part of the stored batches at the front that was read last, after [`STEP_PADDING`].
     step: Vec<u8>,
     sent_of_step: usize,
     /// TLS may hold encrypted bytes that the socket hasn't taken yet.
@@ -246,9 +249,9 @@ impl Unwritten {
         };
         if self.sent_of_step == self.step.len() {
             let left = batches.len() - self.sent_of_first;
-            self.step.resize(left.min(TLS_STEP_BYTES), 0);
-            batches.read_at(self.sent_of_first, &mut self.step)?;
-            self.sent_of_step = 0;
+            self.step.resize(STEP_PADDING + left.min(TLS_STEP_BYTES), 0);
+            batches.read_at(self.sent_of_first, self.step.split_at_mut(STEP_PADDING).1)?;
+            self.sent_of_step = STEP_PADDING;
         }
         let unsent = self.step.get(self.sent_of_step..).unwrap_or_default();
         let written = stream.write(unsent).await?;
