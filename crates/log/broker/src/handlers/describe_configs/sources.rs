@@ -1,11 +1,15 @@
 //! The places that the value of a broker property can come from, in the order of their priority.
 
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 
 use mainstem_metadata::MetadataImage;
 use mainstem_metadata::config::{TOPIC_CONFIGS, broker_config};
 use mainstem_protocol::Str;
-use mainstem_protocol::messages::describe_configs_response::DescribeConfigsSynonym;
+use mainstem_protocol::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsSynonym,
+};
+use mainstem_stdx::OrderedMap;
 
 use crate::config::{Properties, definition, dynamic_configs};
 use crate::handlers::context::RequestContext;
@@ -33,6 +37,8 @@ pub(super) struct Sources<'a> {
     pub(super) properties: &'a Properties,
     /// The properties in effect.
     pub(super) effective: Properties,
+    /// How a topic that doesn't set a property describes it. A request can name thousands of topics.
+    pub(super) inherited: Mutex<OrderedMap<Str, DescribeConfigsResourceResult>>,
 }
 
 impl<'a> Sources<'a> {
@@ -45,6 +51,7 @@ impl<'a> Sources<'a> {
             cluster: cluster.map(|values| &**values),
             properties: &cx.node.config.properties,
             effective: cx.node.effective(image),
+            inherited: Mutex::default(),
         }
     }
 

@@ -7,6 +7,7 @@ use mainstem_protocol::Str;
 use mainstem_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsSynonym,
 };
+use mainstem_stdx::lock;
 
 use super::sources::{DEFAULT, Sources, TOPIC, Values};
 use super::{Asked, DescribeError, Described};
@@ -21,9 +22,18 @@ pub(super) fn topic(sources: &Sources<'_>, asked: &Asked<'_>, synonyms: bool) ->
     let own = own.map(|own| &**own);
     let rows = listed_topic_configs(|name| own.is_some_and(|own| own.contains_key(name)));
     let rows = rows.filter(|row| asked.wants(row.name));
-    Ok(rows
-        .map(|row| topic_result(sources, own, row, synonyms))
-        .collect())
+    let mut inherited = lock(&sources.inherited);
+    let results = rows.map(|row| {
+        let describe = || topic_result(sources, own, row, synonyms);
+        match own.is_some_and(|own| own.contains_key(row.name)) {
+            true => describe(),
+            false => inherited
+                .entry(Str::from_static(row.name))
+                .or_insert_with(describe)
+                .clone(),
+        }
+    });
+    Ok(results.collect())
 }
 
 fn topic_result(
