@@ -1,4 +1,4 @@
-//! The queries that a connection has parsed last. Parsing costs more than a look-up by key, and clients repeat look-ups.
+//! The queries that a connection has parsed last. Parsing costs more than a look-up by key, and clients repeat their queries.
 //!
 //! Invariant: a query from here equals the one that [`Action::parse`] would return.
 
@@ -12,17 +12,26 @@ use crate::error::Result;
 use crate::limits::{RECENT_BYTES_MAX, RECENT_MAX};
 use crate::statement::Action;
 
-/// Each query, by its text before the last value: `SELECT * FROM t WHERE id = `.
+/// Each query, by its text before the last value: `SELECT * FROM t WHERE id = `. Without such a value, it is the whole text.
 #[derive(Default)]
-pub(crate) struct Recent(VecDeque<(String, Box<Parsed>)>);
+pub(crate) struct Recent(VecDeque<(Text, Box<Parsed>)>);
+
+enum Text {
+    BeforeValue(String),
+    Whole(String),
+}
 
 impl Recent {
     pub(crate) fn parse(&mut self, text: &str) -> Result<Action> {
         let statement = text.trim_ascii_end().trim_end_matches(';');
         let Some((start, value)) = split_value(statement) else {
-            return Action::parse(text);
+            return self.parse_whole(text);
         };
-        if let Some((_, known)) = self.0.iter().find(|it| it.0 == start) {
+        if let Some((_, known)) = self
+            .0
+            .iter()
+            .find(|it| matches!(&it.0, Text::BeforeValue(it) if it == start))
+        {
             let mut parsed = known.clone();
             let last = last_value(&mut parsed).expect("it had one when it was stored");
             (last.value, last.span.end) = (value, after(statement));
@@ -35,10 +44,32 @@ impl Recent {
             && last_value(parsed)
                 .is_some_and(|it| it.value == value && it.span.start == after(start))
         {
-            self.0.push_front((start.to_owned(), parsed.clone()));
-            self.0.truncate(RECENT_MAX);
+            self.keep(Text::BeforeValue(start.to_owned()), parsed.clone());
         }
         Ok(action)
+    }
+
+    fn parse_whole(&mut self, text: &str) -> Result<Action> {
+        if let Some((_, known)) = self
+            .0
+            .iter()
+            .find(|it| matches!(&it.0, Text::Whole(it) if it == text))
+        {
+            return Ok(Action::Session(known.clone()));
+        }
+        let action = Action::parse(text)?;
+        if let Action::Session(parsed) = &action
+            && matches!(parsed.statement, Statement::Query(_))
+            && text.len() <= RECENT_BYTES_MAX
+        {
+            self.keep(Text::Whole(text.to_owned()), parsed.clone());
+        }
+        Ok(action)
+    }
+
+    fn keep(&mut self, text: Text, parsed: Box<Parsed>) {
+        self.0.push_front((text, parsed));
+        self.0.truncate(RECENT_MAX);
     }
 }
 
@@ -98,7 +129,7 @@ mod tests {
         ] {
             let mut recent = Recent::default();
             for end in [
-                "1", "22;", "'x'", "'a''b'", "''", "$1", "1.5", "-1", "'é\n;'", "1'", "",
+                "1", "22;", "'x'", "'a''b'", "''", "$1", "1.5", "-1", "1.5", "'é\n;'", "1'", "",
             ] {
                 let text = format!("{start}{end}");
                 assert_eq!(
@@ -107,7 +138,11 @@ mod tests {
                     "{text}"
                 );
             }
-            assert_eq!(recent.0.len(), stored, "{start}");
+            let lookups = recent
+                .0
+                .iter()
+                .filter(|it| matches!(it.0, Text::BeforeValue(_)));
+            assert_eq!(lookups.count(), stored, "{start}");
         }
     }
 }
