@@ -82,7 +82,9 @@ pub fn planner_for_query() -> Result<SessionContext> {
     let catalogs = MemoryCatalogProviderList::new();
     catalogs.register_catalog(names.default_catalog.clone(), Arc::new(catalog));
     state.register_catalog_list(Arc::new(catalogs));
-    Ok(SessionContext::new_with_state(state))
+    let context = SessionContext::new_with_state(state);
+    window::start_processing_time(&context);
+    Ok(context)
 }
 
 /// Plans a query over the tables of a context. It computes in UTC.

@@ -196,12 +196,18 @@ pub fn renamed(exprs: impl IntoIterator<Item = Expr>, names: &DFSchema) -> Vec<E
 }
 
 pub(crate) fn install(context: &SessionContext) -> Result<()> {
-    let now = ProcessingTime::new(context.session_start_time().timestamp_micros(), false);
+    start_processing_time(context);
     let as_of = Marker::function(as_of::MARKER.to_owned(), DataType::Boolean);
-    for function in grouped::functions().chain([as_of, now.function()]) {
+    for function in grouped::functions().chain([as_of]) {
         context.register_udf(function);
     }
     context.register_relation_planner(Arc::new(Planner))
+}
+
+/// Lets `PROCTIME()` begin when the context was created.
+pub(crate) fn start_processing_time(context: &SessionContext) {
+    let now = ProcessingTime::new(context.session_start_time().timestamp_micros(), false);
+    context.register_udf(now.function());
 }
 
 #[derive(Debug)]
