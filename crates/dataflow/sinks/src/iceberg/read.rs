@@ -8,7 +8,7 @@ use ::iceberg::arrow::schema_to_arrow_schema;
 use ::iceberg::expr::{Predicate, Reference};
 use ::iceberg::metadata_columns::is_metadata_column_name;
 use ::iceberg::scan::TableScanBuilder;
-use ::iceberg::spec::{Datum, PrimitiveType};
+use ::iceberg::spec::{Datum, NestedField, PrimitiveType, Transform};
 use ::iceberg::table::Table;
 use arrow_array::{RecordBatch, RecordBatchOptions, new_null_array};
 use arrow_schema::{Field, Schema, SchemaRef};
@@ -23,6 +23,9 @@ use crate::SinkError;
 
 /// Rows in a batch of a scan.
 const SCAN_ROWS: usize = 8192;
+/// The years 1 to 9999. The transforms of partitions fail or overflow for a bound far beyond them.
+const DAYS: RangeInclusive<i128> = -719_162..=2_932_896;
+const DAY_MICROS: i128 = 86_400_000_000;
 
 type Batches = BoxStream<'static, Result<RecordBatch, SinkError>>;
 
@@ -142,6 +145,19 @@ impl LakeTable {
         schema.is_none_or(|it| it.field_by_name(column).is_some())
     }
 
+    /// True if a `truncate` of the column overflows for this value. Iceberg then takes it for a very high one, both in a row and in a bound.
+    fn may_wrap(&self, column: &NestedField, value: i128) -> bool {
+        let lowest = match column.field_type.as_primitive_type() {
+            Some(PrimitiveType::Int) => i128::from(i32::MIN),
+            _ => i128::from(i64::MIN),
+        };
+        let specs = self.table.metadata().partition_specs_iter();
+        specs.flat_map(|it| it.fields()).any(|it| {
+            it.source_id == column.id
+                && matches!(it.transform, Transform::Truncate(width) if value < lowest + i128::from(width))
+        })
+    }
+
     /// The lower and the upper bound of a column. There are none if it was widened, because older files have statistics of another type.
     fn conditions(&self, column: usize, values: &RangeInclusive<i128>) -> [Option<Predicate>; 2] {
         let metadata = self.table.metadata();
@@ -151,12 +167,15 @@ impl LakeTable {
             .filter_map(|it| it.field_by_id(field.id));
         let is_usable = versions.all(|it| it.field_type == field.field_type)
             && self.is_in_snapshot(&field.name)
-            && !field.name.contains('.');
+            && !field.name.contains('.')
+            && !self.may_wrap(field, *values.start().min(values.end()));
         let datum =
             |value: i128| match field.field_type.as_primitive_type().filter(|_| is_usable)? {
                 PrimitiveType::Int => value.try_into().ok().map(Datum::int::<i32>),
                 PrimitiveType::Long => value.try_into().ok().map(Datum::long::<i64>),
+                PrimitiveType::Date if !DAYS.contains(&value) => None,
                 PrimitiveType::Date => value.try_into().ok().map(Datum::date),
+                _ if !DAYS.contains(&(value / DAY_MICROS)) => None,
                 PrimitiveType::Timestamp => value.try_into().ok().map(Datum::timestamp_micros),
                 PrimitiveType::Timestamptz => value.try_into().ok().map(Datum::timestamptz_micros),
                 _ => None,
