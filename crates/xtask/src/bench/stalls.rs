@@ -1,6 +1,7 @@
 //! `cargo xtask bench stalls`: whether the slowest requests wait for the node or for the disk.
 //!
 //! A probe syncs a file of its own during each turn. No node that waits for the disk can be faster than that.
+//! Then a bare loop takes the same load without a node.
 
 use std::fs::File;
 use std::io::Write;
@@ -10,12 +11,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
-use super::loads::{note_latencies, with_singles};
+use super::loads::{SINGLE, note_latencies, with_singles};
 use super::node::Node;
 use super::report::Report;
 use super::{Beside, CONTENDERS, Run, lean};
 
-const PER_SECOND: f64 = 4_000.0;
+const PER_SECOND: f64 = 5_000.0;
 const BYTES: f64 = 3e7;
 /// Consecutive syncs that take longer than this are one stall.
 const PROBE_PAUSE: Duration = Duration::from_millis(10);
@@ -35,6 +36,9 @@ pub(super) fn run(beside: &Beside) -> Result<Run> {
     for case in std::iter::repeat_n(CASES, run.rounds).flatten() {
         for node in &mut run.nodes {
             turn((node, &mut run.report), case, bytes)?;
+            if case.1.is_empty() {
+                bare_turn((node, &mut run.report), case, bytes)?;
+            }
         }
     }
     Ok(run)
@@ -86,6 +90,56 @@ fn turn(
         );
     }
     Ok(())
+}
+
+/// A stall is one slow sync, but it delays hundreds of records. So only the percentiles of the records compare with those of a node.
+fn bare_turn((node, report): (&Node, &mut Report), (what, _, mib): Case, bytes: f64) -> Result<()> {
+    let [own, other] = ["bare", "other"].map(|name| node.data().with_file_name(name));
+    // Like the journal, the file has its blocks already.
+    write(&own, (bytes as usize).div_ceil(1 << 20))?;
+    let file = File::options().write(true).open(own)?;
+    let latencies = std::thread::scope(|scope| {
+        let writer = scope.spawn(|| write(&other, mib));
+        let latencies = sync_paced(&file, SINGLE.requests(bytes));
+        writer
+            .join()
+            .ok()
+            .context("the writer panicked")?
+            .and(latencies)
+    })?;
+    std::fs::remove_file(other)?;
+    for (each, latencies) in ["record", "sync"].into_iter().zip(latencies) {
+        let outcome = lean::Outcome {
+            latencies,
+            ..lean::Outcome::default()
+        };
+        note_latencies(
+            (node, report),
+            &format!("{what}: a bare loop, each {each}"),
+            outcome,
+        )?;
+    }
+    Ok(())
+}
+
+/// Writes and syncs all records that are due, again and again. Returns the wait of each record, and the time of each sync.
+fn sync_paced(mut file: &File, count: usize) -> Result<[Vec<Duration>; 2]> {
+    let (start, mut records, mut syncs) = (Instant::now(), Vec::new(), Vec::new());
+    let due = |at: usize| start + Duration::from_secs_f64(at as f64 / PER_SECOND);
+    while records.len() < count {
+        std::thread::sleep(due(records.len()).saturating_duration_since(Instant::now()));
+        let began = Instant::now();
+        let waiting = Vec::from_iter(
+            (records.len()..count)
+                .map(due)
+                .take_while(|it| *it <= began),
+        );
+        file.write_all(&vec![2; waiting.len() * SINGLE.value_bytes])?;
+        file.sync_data()?;
+        syncs.push(began.elapsed());
+        records.extend(waiting.iter().map(Instant::elapsed));
+    }
+    Ok([records, syncs])
 }
 
 /// Fills the page cache first, as a build or Apache Kafka does.
