@@ -56,6 +56,8 @@ pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Fai
         }
         return run_scripts(global, &mut remote, scripts).await;
     }
+    // Only a shell lives long enough to use an index or a cache twice.
+    session.has_caches = scripts.is_empty();
     let mut problems = Problems::default();
     let mut local = Local {
         session: &mut session,

@@ -441,6 +441,13 @@ fn a_kept_plan_serves_only_its_own_query() {
                 "{sql}"
             );
         }
+        let before = format!(
+            "TIMESTAMP '1970-01-01' + INTERVAL '{} milliseconds'",
+            now_ms()
+        );
+        let stale = format!("SELECT 1 WHERE proctime() < {before}");
+        let found = ask(&mut scene.cached, &stale).await.unwrap().values;
+        assert!(found.is_empty(), "processing time begins with each query");
     });
 }
 
@@ -484,5 +491,84 @@ fn a_lake_has_the_answers_of_its_topic() {
         }
         let all = ask(&mut scene.plain, "SELECT * FROM lake ORDER BY id LIMIT 1").await;
         assert!(all.unwrap().values.ends_with(" false"));
+    });
+}
+
+#[test]
+fn extreme_values_pass_the_partitions_of_a_lake() {
+    block_on(async || {
+        let (mut scene, lake) = (Scene::new(1).await, tempfile::tempdir().unwrap());
+        scene.plain.waits = true;
+        for statement in [
+            "CREATE SOURCE few (n INT, id BIGINT, placed TIMESTAMP)",
+            "INSERT INTO few VALUES (1, 1, TIMESTAMP '2026-01-01'), (-2147483647, 500, TIMESTAMP '1960-01-01')",
+            &format!(
+                "CREATE SINK lake FROM few WITH (connector = 'iceberg', warehouse = '{}', commit.interval.ms = 10, \
+                 partition.by = 'truncate(n, 100), truncate(id, 100), year(placed)')",
+                lake.path().display()
+            ),
+        ] {
+            ask(&mut scene.plain, statement).await.unwrap();
+        }
+        for filter in [
+            "n >= -2147483648",
+            "n < 5",
+            "id > -9223372036854775807",
+            "placed < to_timestamp_micros(9223372036854775000)",
+        ] {
+            let sql = format!("SELECT count(*) FROM lake WHERE {filter}");
+            assert_eq!(
+                ask(&mut scene.plain, &sql).await.expect(&sql).values,
+                "2",
+                "{sql}"
+            );
+        }
+    });
+}
+
+#[test]
+fn a_lookup_without_an_index_reads_only_the_end_of_a_view() {
+    block_on(async || {
+        let mut scene = Scene::new(1).await;
+        scene.plain.waits = true;
+        let view = "CREATE MATERIALIZED VIEW v AS SELECT id, count(*) AS n FROM e GROUP BY id HAVING count(*) < 3";
+        ask(&mut scene.plain, view).await.unwrap();
+        for ids in [Vec::from_iter(0..10_000), vec![7, 8, 8]] {
+            for id in ids {
+                scene
+                    .send(0, ("k", &format!(r#"{{"id":{id}}}"#)), now_ms())
+                    .await;
+            }
+            scene.end(true).await;
+            ask(&mut scene.plain, "SELECT count(*) FROM v")
+                .await
+                .unwrap();
+        }
+        // Row 7 was updated last, row 8 was deleted, and row 1 is old.
+        for (keys, wanted, is_recent) in [
+            ("7", "7 2", true),
+            ("7, 8", "7 2", true),
+            ("1, 7", "1 1 7 2", false),
+            ("-1", "", false),
+        ] {
+            let sql = format!("SELECT * FROM v WHERE id IN ({keys}) ORDER BY id");
+            let found = ask(&mut scene.plain, &sql).await.unwrap();
+            assert_eq!(
+                (&*found.values, found.scanned < 2000),
+                (wanted, is_recent),
+                "{sql}"
+            );
+        }
+    });
+}
+
+#[test]
+fn a_bound_for_time_skips_records_after_compaction() {
+    block_on(async || {
+        let mut scene = Scene::new(1).await;
+        scene.write(500, true).await;
+        scene.compact().await;
+        let sql = "SELECT count(*) FROM e WHERE _time > now() + INTERVAL '1 day'";
+        assert_eq!(ask(&mut scene.plain, sql).await.unwrap().scanned, 0);
     });
 }

@@ -57,6 +57,9 @@ pub const EXPORT_GROUP_BYTES: usize = 16 << 20;
 /// A query builds an index for later scans if it has read so many records, and so many for each row.
 pub const HISTORY_RECORDS_MIN: usize = 5000;
 pub const HISTORY_FACTOR: usize = 4;
+/// Without an index, a lookup searches so many of a view's last offsets for its keys, and then this factor more.
+pub const SEARCH_OFFSETS_MIN: usize = 512;
+pub const SEARCH_FACTOR: usize = 8;
 /// The memory for the keys that a handover compares at a time. It reads its topics again for the next ones.
 pub const HANDOVER_BYTES: usize = 256 << 20;
 /// The timeout of a handover's transaction: the most that a broker allows by default.

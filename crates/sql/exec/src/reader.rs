@@ -165,6 +165,14 @@ impl Reader {
         }
     }
 
+    /// Reads again, from these offsets up to the cut.
+    pub(crate) fn rewind(&mut self, starts: &BTreeMap<Place, i64>, cut: &Cut) {
+        for ((topic, partition), start) in starts {
+            self.consumer.seek(topic, *partition, *start);
+        }
+        self.ends.clone_from(&cut.ends);
+    }
+
     /// The next offset of each partition.
     pub fn positions(&self) -> &BTreeMap<Place, i64> {
         self.consumer.positions()

@@ -109,12 +109,17 @@ impl Cluster {
         self.find_seal(place, offset).await
     }
 
-    async fn find_seal(&self, place: &Place, offset: i64) -> Option<Range<i64>> {
+    /// The header of the first batch that ends after an offset. `None` after a failure.
+    pub async fn batch_header(&self, place: &Place, offset: i64) -> Option<BatchHeader> {
         let data = self
             .peek(place, offset, Isolation::ReadUncommitted, (1, PEEK_WAIT_MS))
             .await
             .ok()?;
-        let header = BatchHeader::parse(&data.records?.into_memory()?).ok()?;
+        BatchHeader::parse(&data.records?.into_memory()?).ok()
+    }
+
+    async fn find_seal(&self, place: &Place, offset: i64) -> Option<Range<i64>> {
+        let header = self.batch_header(place, offset).await?;
         let offsets = header.base_offset..header.next_offset();
         (header.attributes.is_control()
             && header.last_offset_delta > 0

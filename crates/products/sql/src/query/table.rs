@@ -138,7 +138,7 @@ impl Table {
                 output: output.clone(),
                 columns,
                 keys: scan
-                    .is_indexed
+                    .has_latest_rows()
                     .then(|| filters::keys(&scan.schema, filters))
                     .flatten(),
                 bounds,
@@ -179,7 +179,7 @@ impl TableProvider for Table {
         filters: &[&Expr],
     ) -> Result<Vec<TableProviderFilterPushDown>> {
         let support = |filter: &&Expr| {
-            let names_key = matches!(&self.origin, Origin::Topic(it) if it.is_indexed && filters::names_key(&it.schema, filter));
+            let names_key = matches!(&self.origin, Origin::Topic(it) if it.has_latest_rows() && filters::names_key(&it.schema, filter));
             match names_key
                 || !self
                     .bounds(std::slice::from_ref(filter))

@@ -123,7 +123,7 @@ pub struct Session {
     jobs: BTreeSet<String>,
     worker: Option<Worker>,
     /// Whether queries build indexes, and keep decoded columns and plans. That pays only in a process that stays.
-    has_caches: bool,
+    pub has_caches: bool,
     checked: BTreeMap<String, lookup::Checked>,
     changed_rows: usize,
     /// Whether the running statement has `CONFIRMED` or `FORCE`.

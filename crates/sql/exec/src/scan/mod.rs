@@ -104,6 +104,13 @@ struct Running {
     batches: Batches,
 }
 
+impl Scan {
+    /// True if it returns one row for each primary key.
+    pub fn has_latest_rows(&self) -> bool {
+        self.schema.is_table() && !self.has_versions
+    }
+}
+
 impl PartitionStream for Scan {
     fn schema(&self) -> &SchemaRef {
         &self.output

@@ -144,7 +144,15 @@ impl<'a> Source<'a> {
         .map_err(failed)?;
         for ((place, start), range) in self.places.iter().zip(&self.starts).zip(&mut self.ranges) {
             // Release 0.4 has stored compressed batches whose header has no timestamp. A search skips those, so it would miss the first record.
-            if known.get(place) == Some(start) {
+            let finds_first = match known.get(place) {
+                // Compaction may have removed the first offsets.
+                Some(first) if first > start => {
+                    let header = self.cluster.batch_header(place, *start).await;
+                    header.is_some_and(|it| *first < it.next_offset())
+                }
+                first => first == Some(start),
+            };
+            if finds_first {
                 range.start = range
                     .start
                     .max(late.get(place).copied().unwrap_or(range.end));

@@ -1,4 +1,4 @@
-//! The scan of a TABLE: the newest row of each key, from an index or from all records.
+//! The scan of a TABLE: the newest row of each key, from an index or from its records.
 
 use std::sync::Arc;
 
@@ -9,13 +9,14 @@ use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use mainstem_client::Record;
 use mainstem_dialect::limits::{BATCH_ROWS, SLICE_BYTES};
 use mainstem_dialect::window::versions;
+use mainstem_rows::codec::RowWriter;
 use mainstem_views::broken::{RecordPlace, UnreplacedEvents};
 use mainstem_views::decode::{Cause, Decoder};
 use mainstem_views::latest::{Latest, record_bytes};
 
 use super::Running;
 use crate::index::Index;
-use crate::limits::{HISTORY_FACTOR, HISTORY_RECORDS_MIN};
+use crate::limits::{HISTORY_FACTOR, HISTORY_RECORDS_MIN, SEARCH_FACTOR, SEARCH_OFFSETS_MIN};
 use crate::reader::{Reader, failed};
 use crate::snapshot::Cut;
 
@@ -135,9 +136,49 @@ impl Table<'_> {
         self.send_versions(&mut decoder, read).await.map(|_| ())
     }
 
+    /// Skips a view's older records if the newer ones have all keys that the query names. Returns true if it has.
+    async fn skip_to_keys(&self, reader: &mut Reader) -> Result<bool> {
+        let (scan, cut) = (&self.running.scan, self.running.cut());
+        // A change event can depend on earlier ones, and any other writer may put a key into several partitions.
+        let cut = cut.filter(|it| it.is_point() && !scan.schema.format.is_debezium());
+        let (Some(keys), Some(cut)) = (&scan.keys, cut) else {
+            return Ok(false);
+        };
+        let (starts, mut width) = (reader.positions().clone(), SEARCH_OFFSETS_MIN);
+        let offsets = cut.ends.values().sum::<i64>() - starts.values().sum::<i64>();
+        let (mut decoder, mut missing) = (self.running.decoder(&self.running.used()), keys.clone());
+        while usize::try_from(offsets).is_ok_and(|it| it / SEARCH_FACTOR >= width) {
+            reader.skip_to_last(width).await;
+            let (later_starts, mut key) = (reader.positions().clone(), Vec::new());
+            while !missing.is_empty() && !reader.has_caught_up() {
+                let records = self.poll(reader, &mut decoder).await?;
+                for record in reader.old(&records) {
+                    // The scan itself reports a broken record.
+                    let _ = decoder.push(record);
+                }
+                let rows = decoder.finish()?.rows;
+                let found =
+                    RowWriter::new(scan.schema.primary_key.iter().map(|at| rows.column(*at)))?;
+                for row in 0..rows.num_rows() {
+                    key.clear();
+                    found.write(row, &mut key);
+                    missing.remove(&key);
+                }
+            }
+            if missing.is_empty() {
+                reader.rewind(&later_starts, cut);
+                return Ok(true);
+            }
+            reader.rewind(&starts, cut);
+            width *= SEARCH_FACTOR;
+        }
+        Ok(false)
+    }
+
     /// Also returns true if most records were old versions of their rows.
     async fn read_latest(&self, reader: &mut Reader) -> Result<(Latest, bool)> {
         let Running { scan, reading, .. } = self.running;
+        let is_from_start = !self.skip_to_keys(reader).await?;
         let mut decoder = self.running.decoder(&self.running.used());
         decoder.is_ordered = reader.positions().len() == 1;
         let (mut latest, mut read) = (Latest::new(&scan.schema, decoder)?, 0);
@@ -162,7 +203,11 @@ impl Table<'_> {
         }
         reader.check_ids().await.map_err(failed)?;
         unread.report(self.running.topic(), &reading.broken);
-        self.running.note_doubts(latest.decoder(), u64::MAX, true);
+        self.running.note_doubts(
+            latest.decoder(),
+            if is_from_start { u64::MAX } else { 0 },
+            is_from_start,
+        );
         let is_mostly_history =
             !has_spilled && read >= HISTORY_RECORDS_MIN.max(HISTORY_FACTOR * latest.keys()?);
         Ok((latest, is_mostly_history))
