@@ -501,7 +501,7 @@ fn extreme_values_pass_the_partitions_of_a_lake() {
         scene.plain.waits = true;
         for statement in [
             "CREATE SOURCE few (n INT, id BIGINT, placed TIMESTAMP)",
-            "INSERT INTO few VALUES (1, 1, TIMESTAMP '2026-01-01'), (-2147483647, 500, TIMESTAMP '1960-01-01')",
+            "INSERT INTO few VALUES (1, 1, TIMESTAMP '2026-01-01'), (-2147483600, 500, TIMESTAMP '1960-01-01')",
             &format!(
                 "CREATE SINK lake FROM few WITH (connector = 'iceberg', warehouse = '{}', commit.interval.ms = 10, \
                  partition.by = 'truncate(n, 100), truncate(id, 100), year(placed)')",

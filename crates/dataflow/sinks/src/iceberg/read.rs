@@ -145,7 +145,7 @@ impl LakeTable {
         schema.is_none_or(|it| it.field_by_name(column).is_some())
     }
 
-    /// True if a `truncate` of the column overflows for this value. Iceberg then takes it for a very high one, both in a row and in a bound.
+    /// True if a `truncate` of the column may overflow for this bound, which would make it a very high one. A sink refuses such rows.
     fn may_wrap(&self, column: &NestedField, value: i128) -> bool {
         let lowest = match column.field_type.as_primitive_type() {
             Some(PrimitiveType::Int) => i128::from(i32::MIN),
@@ -167,10 +167,10 @@ impl LakeTable {
             .filter_map(|it| it.field_by_id(field.id));
         let is_usable = versions.all(|it| it.field_type == field.field_type)
             && self.is_in_snapshot(&field.name)
-            && !field.name.contains('.')
-            && !self.may_wrap(field, *values.start().min(values.end()));
+            && !field.name.contains('.');
         let datum =
             |value: i128| match field.field_type.as_primitive_type().filter(|_| is_usable)? {
+                _ if self.may_wrap(field, value) => None,
                 PrimitiveType::Int => value.try_into().ok().map(Datum::int::<i32>),
                 PrimitiveType::Long => value.try_into().ok().map(Datum::long::<i64>),
                 PrimitiveType::Date if !DAYS.contains(&value) => None,
