@@ -157,7 +157,7 @@ fn an_older_transaction_registers_its_partitions_in_one_request() {
 }
 
 #[test]
-fn the_status_of_many_groups_takes_a_few_requests() {
+fn the_offsets_of_many_groups_take_a_few_requests() {
     const GROUPS: usize = 150;
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
@@ -177,14 +177,14 @@ fn the_status_of_many_groups_takes_a_few_requests() {
         futures::future::join_all(commits).await;
         let groups = cluster.groups().await.unwrap();
         assert_eq!(groups.len(), GROUPS);
+        let before = Samples::read(&node);
         for (group, found) in groups.iter().zip(cluster.committed_of_all(&groups).await) {
             let at = group.group["readers".len()..].parse().unwrap();
             assert_eq!(found, Some(offsets(at)), "{}", group.group);
         }
+        assert_eq!(
+            Samples::read(&node).since(&before).requests("OffsetFetch"),
+            2.0
+        );
     });
-    let before = Samples::read(&node);
-    node.run("status");
-    let requests = Samples::read(&node).since(&before).requests("OffsetFetch");
-    // The node's own monitor may have looked meanwhile.
-    assert!((2.0..30.0).contains(&requests), "{requests}");
 }

@@ -124,7 +124,10 @@ impl Sorter {
             ..NewRecord::new(&topic, Some(key.as_bytes()), Some(value))
         });
         client.claim(&topic).now_or_never().unwrap().unwrap();
-        client.commit(records).now_or_never().unwrap().unwrap();
+        // A commit yields, but no job may run before these records are there.
+        let mut commit = std::pin::pin!(client.commit(records));
+        let polls = std::iter::repeat_with(|| commit.as_mut().now_or_never());
+        polls.flatten().next().unwrap().unwrap();
     }
 
     /// Runs the job as long as `script` does.
