@@ -59,9 +59,9 @@ def main() -> None:
     idle = cpu_seconds(node, partial(time.sleep, IDLE_SECONDS))
     print(f"| what | result |\n|---|--:|\n| idle just after their creation | {100 * idle / IDLE_SECONDS:.1f} % of a core |")
     cases: dict[str, Callable[[], object]] = {
+        "the console's first overview": lambda: get("/api/overview").content,
         "`status`": partial(node.refusal, "status", "--console-url", node.console_url),
         "`schema list`": partial(node.run, "schema", "list", "--registry-url", node.registry_url),
-        "the console's first overview": lambda: get("/api/overview").content,
         "the first `SELECT` of a topic": partial(psql, f"SELECT * FROM {NAMES[0]}"),
         "`\\d`": partial(psql, "\\d"),
         "`\\d NAME`": partial(psql, f"\\d {NAMES[1]}"),

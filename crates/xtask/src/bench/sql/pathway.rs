@@ -42,10 +42,13 @@ pub(super) fn measure(bench: &Bench, rounds: usize) -> Result<()> {
             let events = bench.orders() as f64 * query.events;
             report.note_rate((query.name, UNIT), contender, events / cpu);
         }
-        let changes =
-            bench
-                .mainstem
-                .run(&["consume", &result, "--from-beginning", "--until-end"])?;
+        let changes = bench.mainstem.run(&[
+            "consume",
+            &result,
+            "--from-beginning",
+            "--until-end",
+            "--raw",
+        ])?;
         let rows = changes.lines().count() - 2 * changes.matches(r#""diff":-1"#).count();
         let wanted: usize = count.lines().last().unwrap_or_default().parse()?;
         let spare = query.closes_by.map_or(0, |_| CLOSING_ROWS_MAX);
