@@ -562,6 +562,32 @@ fn a_lookup_without_an_index_reads_only_the_end_of_a_view() {
     });
 }
 
+/// After partitions were added, a key can be in several. The end of one doesn't show which record a scan would take.
+#[test]
+fn a_lookup_reads_all_of_a_view_with_several_partitions() {
+    block_on(async || {
+        let mut scene = Scene::new(1).await;
+        scene.plain.waits = true;
+        let topic = NewTopic {
+            partitions: Some(2),
+            ..NewTopic::with_one_partition("v", [("cleanup.policy", "compact")])
+        };
+        scene.cluster.create_topic_if_missing(&topic).await.unwrap();
+        let view = "CREATE MATERIALIZED VIEW v AS SELECT id, count(*) AS n FROM e GROUP BY id";
+        ask(&mut scene.plain, view).await.unwrap();
+        scene.write(10_000, true).await;
+        ask(&mut scene.plain, "SELECT count(*) FROM v")
+            .await
+            .unwrap();
+        scene.send(0, ("k", r#"{"id":-1}"#), now_ms()).await;
+        scene.end(true).await;
+        let found = ask(&mut scene.plain, "SELECT * FROM v WHERE id = -1")
+            .await
+            .unwrap();
+        assert_eq!((&*found.values, found.scanned > 9000), ("-1 1", true));
+    });
+}
+
 #[test]
 fn a_bound_for_time_skips_records_after_compaction() {
     block_on(async || {

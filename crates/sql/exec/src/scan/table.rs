@@ -139,8 +139,9 @@ impl Table<'_> {
     /// Skips a view's older records if the newer ones have all keys that the query names. Returns true if it has.
     async fn skip_to_keys(&self, reader: &mut Reader) -> Result<bool> {
         let (scan, cut) = (&self.running.scan, self.running.cut());
-        // A change event can depend on earlier ones, and any other writer may put a key into several partitions.
-        let cut = cut.filter(|it| it.is_point() && !scan.schema.format.is_debezium());
+        // A change event can depend on earlier ones. After partitions were added, a key can be in several of them.
+        let cut = cut
+            .filter(|it| it.is_point() && it.ends.len() == 1 && !scan.schema.format.is_debezium());
         let (Some(keys), Some(cut)) = (&scan.keys, cut) else {
             return Ok(false);
         };
