@@ -4,6 +4,7 @@
 
 mod aliases;
 mod average;
+mod cast_names;
 mod cautions;
 mod choices;
 mod conditions;
@@ -112,6 +113,24 @@ pub(crate) async fn plan_in(
     edition: Edition,
     zone: Option<Tz>,
 ) -> Result<Meant> {
+    let error = match plan_once(state, query, edition, zone).await {
+        Err(error) => error,
+        meant => return meant,
+    };
+    match cast_names::with_distinct_names(query, &error) {
+        Some(renamed) => plan_once(state, &renamed, edition, zone)
+            .await
+            .or(Err(error)),
+        None => Err(error),
+    }
+}
+
+async fn plan_once(
+    state: &SessionState,
+    query: &ast::Query,
+    edition: Edition,
+    zone: Option<Tz>,
+) -> Result<Meant> {
     let mut corrected = Box::new(query.clone());
     if edition != Edition::DataFusion {
         syntax::correct(&mut corrected).map_err(refusal)?;
@@ -135,6 +154,7 @@ pub(crate) async fn plan_in(
         written = planner.statement_to_plan(statement(renamed)).await;
     }
     let written = written.map_err(|error| with_written_call(error, query))?;
+    cast_names::check_groups(&written)?;
     let written = lateral::rank(crate::window::lower(state, written)?)?;
     let (plan, mut warnings) = match zone {
         Some(zone) => zoned::correct(written.clone(), zone)?,

@@ -168,7 +168,7 @@ fn binary(left: Expr, op: &BinaryOperator, right: Expr) -> Expr {
     }))
 }
 
-fn case(conditions: Vec<CaseWhen>, otherwise: Option<Expr>) -> Expr {
+pub(super) fn case(conditions: Vec<CaseWhen>, otherwise: Option<Expr>) -> Expr {
     Expr::Case {
         case_token: AttachedToken::empty(),
         end_token: AttachedToken::empty(),
