@@ -7,8 +7,8 @@ use std::io::Write;
 use anyhow::{Result, bail};
 use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
 
-/// API key and version of Produce: the oldest version that Apache Kafka 4 supports.
-const PRODUCE: (i16, i16) = (0, 3);
+/// API key and version of Produce: the oldest version that allows zstd.
+const PRODUCE: (i16, i16) = (0, 7);
 /// API key and version of Fetch: the oldest version that Apache Kafka 4 supports.
 const FETCH: (i16, i16) = (1, 4);
 const METADATA: (i16, i16) = (3, 4);
@@ -250,7 +250,7 @@ pub fn check_produced(response: &[u8]) -> Result<()> {
     for _ in 0..cursor.int()? {
         let partition = cursor.int()?;
         match i16::from_be_bytes(cursor.take()?) {
-            0 => cursor.skip(8 + 8)?,
+            0 => cursor.skip(8 + 8 + 8)?,
             code => bail!("partition {partition} returned error {code} to a Produce"),
         }
     }
