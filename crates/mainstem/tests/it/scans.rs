@@ -1,5 +1,8 @@
 //! A query reads only what it needs, and neither that nor a cache changes its answer.
 
+mod lakes;
+mod lookups;
+
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -448,143 +451,6 @@ fn a_kept_plan_serves_only_its_own_query() {
         let stale = format!("SELECT 1 WHERE proctime() < {before}");
         let found = ask(&mut scene.cached, &stale).await.unwrap().values;
         assert!(found.is_empty(), "processing time begins with each query");
-    });
-}
-
-#[test]
-fn a_lake_has_the_answers_of_its_topic() {
-    block_on(async || {
-        let (mut scene, lake) = (Scene::new(3).await, tempfile::tempdir().unwrap());
-        scene.plain.waits = true;
-        let more = "id + 7 AS _pos, n AS _row_id, name AS _file, day";
-        for statement in [
-            format!(
-                "CREATE MATERIALIZED VIEW v AS SELECT id, n, price, placed, name, {more} FROM e"
-            ),
-            format!(
-                "CREATE SINK lake FROM v WITH (connector = 'iceberg', warehouse = '{}', commit.interval.ms = 10)",
-                lake.path().display()
-            ),
-        ] {
-            ask(&mut scene.plain, &statement).await.unwrap();
-        }
-        for _ in 0..3 {
-            scene.write(300, true).await;
-            ask(&mut scene.plain, "SELECT count(*) FROM lake")
-                .await
-                .unwrap();
-        }
-        let own = ["_pos > #", "_row_id = %", "day >= DATE '2026-01-05'"];
-        for filter in FILTERS
-            .iter()
-            .filter(|it| !it.contains("_time"))
-            .chain(&own)
-        {
-            let filter = scene.filled(filter);
-            let mut answers = Vec::new();
-            for (name, live) in [("v", "true"), ("lake", "NOT _deleted")] {
-                let sums = "count(*), sum(_pos), sum(_row_id), min(_file), sum(_partition)";
-                let sql = format!("SELECT {sums} FROM {name} WHERE {live} AND ({filter})");
-                answers.push(ask(&mut scene.plain, &sql).await.expect(&sql).values);
-            }
-            assert_eq!(answers[0], answers[1], "{filter}");
-        }
-        let all = ask(&mut scene.plain, "SELECT * FROM lake ORDER BY id LIMIT 1").await;
-        assert!(all.unwrap().values.ends_with(" false"));
-    });
-}
-
-#[test]
-fn extreme_values_pass_the_partitions_of_a_lake() {
-    block_on(async || {
-        let (mut scene, lake) = (Scene::new(1).await, tempfile::tempdir().unwrap());
-        scene.plain.waits = true;
-        for statement in [
-            "CREATE SOURCE few (n INT, id BIGINT, placed TIMESTAMP)",
-            "INSERT INTO few VALUES (1, 1, TIMESTAMP '2026-01-01'), (-2147483600, 500, TIMESTAMP '1960-01-01')",
-            &format!(
-                "CREATE SINK lake FROM few WITH (connector = 'iceberg', warehouse = '{}', commit.interval.ms = 10, \
-                 partition.by = 'truncate(n, 100), truncate(id, 100), year(placed)')",
-                lake.path().display()
-            ),
-        ] {
-            ask(&mut scene.plain, statement).await.unwrap();
-        }
-        for filter in [
-            "n >= -2147483648",
-            "n < 5",
-            "id > -9223372036854775807",
-            "placed < to_timestamp_micros(9223372036854775000)",
-        ] {
-            let sql = format!("SELECT count(*) FROM lake WHERE {filter}");
-            assert_eq!(
-                ask(&mut scene.plain, &sql).await.expect(&sql).values,
-                "2",
-                "{sql}"
-            );
-        }
-    });
-}
-
-#[test]
-fn a_lookup_without_an_index_reads_only_the_end_of_a_view() {
-    block_on(async || {
-        let mut scene = Scene::new(1).await;
-        scene.plain.waits = true;
-        let view = "CREATE MATERIALIZED VIEW v AS SELECT id, count(*) AS n FROM e GROUP BY id HAVING count(*) < 3";
-        ask(&mut scene.plain, view).await.unwrap();
-        for ids in [Vec::from_iter(0..10_000), vec![7, 8, 8]] {
-            for id in ids {
-                scene
-                    .send(0, ("k", &format!(r#"{{"id":{id}}}"#)), now_ms())
-                    .await;
-            }
-            scene.end(true).await;
-            ask(&mut scene.plain, "SELECT count(*) FROM v")
-                .await
-                .unwrap();
-        }
-        // Row 7 was updated last, row 8 was deleted, and row 1 is old.
-        for (keys, wanted, is_recent) in [
-            ("7", "7 2", true),
-            ("7, 8", "7 2", true),
-            ("1, 7", "1 1 7 2", false),
-            ("-1", "", false),
-        ] {
-            let sql = format!("SELECT * FROM v WHERE id IN ({keys}) ORDER BY id");
-            let found = ask(&mut scene.plain, &sql).await.unwrap();
-            assert_eq!(
-                (&*found.values, found.scanned < 2000),
-                (wanted, is_recent),
-                "{sql}"
-            );
-        }
-    });
-}
-
-/// After partitions were added, a key can be in several. The end of one doesn't show which record a scan would take.
-#[test]
-fn a_lookup_reads_all_of_a_view_with_several_partitions() {
-    block_on(async || {
-        let mut scene = Scene::new(1).await;
-        scene.plain.waits = true;
-        let topic = NewTopic {
-            partitions: Some(2),
-            ..NewTopic::with_one_partition("v", [("cleanup.policy", "compact")])
-        };
-        scene.cluster.create_topic_if_missing(&topic).await.unwrap();
-        let view = "CREATE MATERIALIZED VIEW v AS SELECT id, count(*) AS n FROM e GROUP BY id";
-        ask(&mut scene.plain, view).await.unwrap();
-        scene.write(10_000, true).await;
-        ask(&mut scene.plain, "SELECT count(*) FROM v")
-            .await
-            .unwrap();
-        scene.send(0, ("k", r#"{"id":-1}"#), now_ms()).await;
-        scene.end(true).await;
-        let found = ask(&mut scene.plain, "SELECT * FROM v WHERE id = -1")
-            .await
-            .unwrap();
-        assert_eq!((&*found.values, found.scanned > 9000), ("-1 1", true));
     });
 }
 
