@@ -25,6 +25,7 @@ mod rename;
 mod replace;
 mod retention;
 mod sample;
+mod shorthands;
 mod show;
 mod snapshot;
 mod spellings;
