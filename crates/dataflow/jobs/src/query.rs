@@ -304,7 +304,12 @@ impl<B: Body> Query<B> {
         }
         let (mut done, mut count) = (0, records.len());
         while done < records.len() {
-            let most = records.slice(done..done.saturating_add(count.min(self.records_max)));
+            // A step that was computed ahead stays whole, however long it took.
+            let limit = match self.ahead.as_ref().is_some_and(|it| it.is_for(records)) {
+                true => count,
+                false => count.min(self.records_max),
+            };
+            let most = records.slice(done..done.saturating_add(limit));
             let end = done + self.body.step_size(&most, session.inputs.topics());
             let (part, after) = (
                 &records.slice(done..end),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::executor::block_on;
 use futures::future::join;
 use mainstem_client::{NewRecord, RecordList};
-use mainstem_jobs::limits::STEP_BYTES;
+use mainstem_jobs::limits::{COMPUTE_TIME, STEP_BYTES};
 use mainstem_jobs::{
     Body, Clock, Faults, Job, JobLog, JobState, JobStatus, MemoryLog, Output, Timing, run,
 };
@@ -15,16 +15,27 @@ use mainstem_protocol::Str;
 
 use crate::totals::number;
 
-const RECORD_BYTES: usize = STEP_BYTES / 8;
-const RECORDS: i64 = 40;
+/// What happens in the first step that is computed ahead.
+#[derive(Clone, Copy, PartialEq)]
+enum Event {
+    Nothing,
+    Pause,
+    LongComputation,
+}
+
+/// The steps that began before the output of the last one was in the log, and the records of all steps.
+#[derive(Default)]
+struct Counts {
+    overlaps: AtomicUsize,
+    computed: AtomicUsize,
+}
 
 /// Writes the offset of each record with the number of those before it.
 struct Counting<'a> {
     log: &'a MemoryLog,
     status: &'a JobStatus,
-    /// The steps that began before the output of the last one was in the log.
-    overlaps: &'a AtomicUsize,
-    pauses: bool,
+    counts: &'a Counts,
+    event: Event,
 }
 
 impl Body for Counting<'_> {
@@ -50,10 +61,12 @@ impl Body for Counting<'_> {
     ) -> Result<(), Infallible> {
         let before = number(state.get(b"count")).unwrap_or(0);
         assert_eq!(clock.watermark().max(0), before, "the clock fits the state");
+        self.counts.computed.fetch_add(records.len(), Relaxed);
         if i64::try_from(self.log.records("counts").len()).unwrap() < before {
-            let earlier = self.overlaps.fetch_add(1, Relaxed);
-            if self.pauses && earlier == 0 {
-                self.status.pause();
+            match (self.counts.overlaps.fetch_add(1, Relaxed), self.event) {
+                (0, Event::Pause) => self.status.pause(),
+                (0, Event::LongComputation) => std::thread::sleep(COMPUTE_TIME),
+                _ => {}
             }
         }
         for (record, count) in records.iter().zip(before..) {
@@ -73,18 +86,19 @@ impl Body for Counting<'_> {
     }
 }
 
-/// Runs the view to the end, and checks its output. Returns the number of its overlapping steps.
-fn check(faults: Faults, pauses: bool) -> usize {
-    let (log, topic, value) = (MemoryLog::default(), "large".into(), vec![0; RECORD_BYTES]);
+/// Runs the view to the end, and checks its output. The input fills five steps.
+fn check(faults: Faults, event: Event, records: usize) -> Counts {
+    let (value, pauses) = (vec![0; 5 * STEP_BYTES / records], event == Event::Pause);
+    let (log, topic) = (MemoryLog::default(), "large".into());
     log.create("large", 1);
     log.create("counts", 1);
-    (0..RECORDS).for_each(|_| log.append(&NewRecord::new(&topic, None, Some(&value))));
-    let (status, overlaps) = (JobStatus::default(), AtomicUsize::new(0));
+    (0..records).for_each(|_| log.append(&NewRecord::new(&topic, None, Some(&value))));
+    let (status, counts) = (JobStatus::default(), Counts::default());
     let body = || Counting {
         log: &log,
         status: &status,
-        overlaps: &overlaps,
-        pauses,
+        counts: &counts,
+        event,
     };
     let (mut client, job) = (log.client(faults), Job::new("counts", &["large"]));
     let resume = async {
@@ -97,7 +111,7 @@ fn check(faults: Faults, pauses: bool) -> usize {
             let written = log.records("counts").len();
             timer.sleep(Duration::from_secs(5)).await;
             assert_eq!(log.records("counts").len(), written, "it is paused");
-            assert!(i64::try_from(written).unwrap() < RECORDS);
+            assert!(written < records);
             status.resume();
         }
         status.finish();
@@ -106,13 +120,13 @@ fn check(faults: Faults, pauses: bool) -> usize {
     done.unwrap();
     let written = log.records("counts").into_iter();
     let written = written.map(|it| (number(it.key.as_deref()), number(it.value.as_deref())));
-    let wanted = (0..RECORDS).map(|at| (Some(at), Some(at)));
+    let wanted = (0..).take(records).map(|at| (Some(at), Some(at)));
     assert_eq!(
         Vec::from_iter(written),
         Vec::from_iter(wanted),
         "{faults:?}"
     );
-    overlaps.into_inner()
+    counts
 }
 
 /// Records arrive a few at a time, and no call fails.
@@ -127,14 +141,24 @@ fn in_pieces(seed: u64) -> Faults {
 #[test]
 fn a_backlog_is_computed_during_commits() {
     for seed in 0..4 {
-        assert!(check(in_pieces(seed), false) > 0, "{seed}");
+        let counts = check(in_pieces(seed), Event::Nothing, 40);
+        assert!(counts.overlaps.into_inner() > 0, "{seed}");
     }
+}
+
+#[test]
+fn a_long_step_that_was_computed_ahead_is_not_repeated() {
+    // Each poll then fills a step, with more records than a timed step has at least.
+    let records = 50_000;
+    let counts = check(Faults::None, Event::LongComputation, records);
+    assert!(counts.overlaps.into_inner() > 0);
+    assert_eq!(counts.computed.into_inner(), records);
 }
 
 #[test]
 fn a_pause_drops_the_step_that_was_computed_ahead() {
     for seed in 0..4 {
-        check(in_pieces(seed), true);
+        check(in_pieces(seed), Event::Pause, 40);
     }
 }
 
@@ -147,7 +171,7 @@ fn a_failure_at_any_call_drops_it_too() {
             call,
             has_effect: call % 2 == 0,
         };
-        overlaps += check(faults, false);
+        overlaps += check(faults, Event::Nothing, 40).overlaps.into_inner();
     }
     assert!(overlaps >= 25, "{overlaps}");
 }
