@@ -48,7 +48,7 @@ pub use cli::Mainstem;
 pub use deadline::Deadline;
 pub use permissions::AUTHORIZER;
 pub use ports::free_port;
-pub use programs::{Program, class_path, go, must, python, python_with, target_dir};
+pub use programs::{Program, class_path, go, libfaketime, must, python, python_with, target_dir};
 pub use systems::{Profile, Settings, System, TempDir, Which, binary};
 use transcript::Transcript;
 

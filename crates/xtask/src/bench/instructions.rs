@@ -17,13 +17,16 @@ use super::node::{self, Node};
 use super::sql::{queries::QUERIES, topics};
 use super::{CONTENDERS, builds, security, wire};
 use crate::interop::running::{Process, wait};
-use crate::interop::{Mainstem, Profile, TempDir, binary, free_port, must};
+use crate::interop::{Mainstem, Profile, TempDir, binary, free_port, libfaketime, must};
 
 const EXPECTED: &str = "crates/xtask/src/bench/instructions.toml";
 /// Timing decides how many batches share a sync, and how many records a step. A count that is this much lower fails too, so the file stays true.
 const TOLERANCE: f64 = 1.2;
 const START_MAX: Duration = Duration::from_secs(300);
 const WORKER: &str = "counted";
+/// A view limits the time of a step, and small steps cost more. A clock at a tenth of the speed keeps Callgrind's slowness from reaching that
+/// limit. With a slower one, the worker's heartbeats would come too late.
+const WORKER_CLOCK: &str = "+0 x0.1";
 const ORDERS: i64 = 100_000;
 const HANDSHAKES: u64 = 200;
 /// From 8 KiB on, timing decides whether the journal pauses, and so what a batch costs. A batch of over 64 KiB always bypasses it.
@@ -178,6 +181,8 @@ fn count_views(mainstem: &Mainstem) -> Result<Counts> {
     let mut worker = Command::new(write_wrapper(dir.path(), &mainstem.binary)?);
     worker.args(["worker", "--bootstrap", &mainstem.bootstrap]);
     worker.args(["--name", WORKER]);
+    worker.env("LD_PRELOAD", libfaketime()?);
+    worker.env("FAKETIME", WORKER_CLOCK);
     let worker = Process(worker.current_dir(dir.path()).spawn()?);
     // The worker's start and its first view must not count.
     let first = "CREATE MATERIALIZED VIEW started AS SELECT count(*) AS n FROM orders";

@@ -319,14 +319,7 @@ impl<'a> Cluster<'a> {
 
     /// Lets a fault move the node's wall clock. Other nodes don't get libfaketime, because it slows every look at a clock.
     pub fn restart_with_own_clock(&mut self, host: Host, hours: i8) -> Result<()> {
-        let library = format!(
-            "/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1",
-            std::env::consts::ARCH
-        );
-        ensure!(
-            Path::new(&library).exists(),
-            "{library} is missing; install libfaketime"
-        );
+        let library = crate::interop::libfaketime()?;
         self.stop(host)?;
         set_clock(host, hours)?;
         let variables = [

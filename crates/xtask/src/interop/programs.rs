@@ -90,6 +90,16 @@ pub fn target_dir() -> PathBuf {
     target.map_or_else(|| crate::root().join("target"), PathBuf::from)
 }
 
+/// The library that gives a process its own clock, if it is preloaded.
+pub fn libfaketime() -> Result<String> {
+    let architecture = std::env::consts::ARCH;
+    let library = format!("/usr/lib/{architecture}-linux-gnu/faketime/libfaketimeMT.so.1");
+    if !PathBuf::from(&library).exists() {
+        bail!("{library} is missing; install libfaketime");
+    }
+    Ok(library)
+}
+
 /// The class path of Apache Kafka.
 pub fn class_path() -> Result<String> {
     Ok(format!("{}/*", fetch()?.display()))
