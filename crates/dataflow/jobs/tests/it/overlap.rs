@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::executor::block_on;
 use futures::future::join;
@@ -65,7 +65,7 @@ impl Body for Counting<'_> {
         if i64::try_from(self.log.records("counts").len()).unwrap() < before {
             match (self.counts.overlaps.fetch_add(1, Relaxed), self.event) {
                 (0, Event::Pause) => self.status.pause(),
-                (0, Event::LongComputation) => std::thread::sleep(COMPUTE_TIME),
+                (0, Event::LongComputation) => exceed_compute_time(),
                 _ => {}
             }
         }
@@ -83,6 +83,14 @@ impl Body for Counting<'_> {
         }
         clock.advance();
         Ok(())
+    }
+}
+
+/// A job times its steps with the real clock, and not with that of the log in memory.
+fn exceed_compute_time() {
+    let began = Instant::now();
+    while began.elapsed() <= COMPUTE_TIME {
+        std::hint::spin_loop();
     }
 }
 
