@@ -52,10 +52,38 @@ const FROZEN: &[(&str, u32)] = &[
     ("4/transcripts.zip", 1839586373),
     ("4/types.zip", 190789359),
     ("4/views.zip", 3636758794),
+    ("5/bucket.zip", 3189937526),
+    ("5/cluster.zip", 3907791753),
+    ("5/database.zip", 4215966263),
+    ("5/disk.zip", 4267707471),
+    ("5/groups.zip", 2120588178),
+    ("5/jobs.zip", 2854766521),
+    ("5/journal.zip", 2266840161),
+    ("5/lake.zip", 880564683),
+    ("5/log.zip", 574612985),
+    ("5/mirror.zip", 644632085),
+    ("5/packs.zip", 1025015687),
+    ("5/program.txt", 2833515995),
+    ("5/security.zip", 2740115734),
+    ("5/standby.zip", 3569809703),
+    ("5/tables.zip", 3351249581),
+    ("5/transcripts.zip", 3046837290),
+    ("5/types.zip", 2095402286),
+    ("5/views.zip", 3098942877),
 ];
 
 fn releases() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases")
+}
+
+/// The files of the releases up to that of the tested binary.
+fn promised() -> impl DoubleEndedIterator<Item = &'static str> {
+    let banner = Shell::new().run("mainstem --version", "").out;
+    let number = |text: Option<&str>| text.unwrap().parse::<u32>().unwrap();
+    // The first three releases all print 0.1.0.
+    let newest = number(banner.split('.').nth(1)).max(3);
+    let files = FROZEN.iter().map(|(name, _)| *name);
+    files.filter(move |name| number(name.split('/').next()) <= newest)
 }
 
 /// A working directory, in which shell lines find `mainstem` and the node that runs there.

@@ -7,8 +7,9 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 import zipfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -25,6 +26,25 @@ OPTIONS = [
     "offsets.topic.num.partitions=2",
     "group.initial.rebalance.delay.ms=0",
 ]
+TRANSACTION_OPTIONS = [
+    "transactional.id.expiration.ms=2147483647",
+    "transaction.state.log.num.partitions=2",
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms=200",
+]
+BUCKET = f"file://{HERE}/bucket"
+# The bucket keeps its backups for ten years, which is the maximum.
+BUCKET_OPTIONS = [f"backup.bucket={BUCKET}", "backup.retention.ms=315360000000", "log.retention.check.interval.ms=1000"]
+
+
+def lines(rows: Iterable[Row]) -> str:
+    return "".join(json.dumps(row) + "\n" for row in rows)
+
+
+def until(is_true: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + 60
+    while not is_true():
+        if time.monotonic() > deadline:
+            raise TimeoutError
 
 
 class Node:
@@ -117,3 +137,16 @@ def recording(binary: Path, archive: Path, options: list[str], flags: Iterable[s
         finally:
             node.kill()
         pack(node, archive)
+
+
+@contextmanager
+def source_of(node: Node) -> Iterator[Node]:
+    """A node of another cluster, for a mirror. Its folder is part of the archive."""
+    source = Node(node.binary, node.folder / "source", node.options)
+    source.folder.mkdir()
+    source.start()
+    try:
+        source.await_banner()
+        yield source
+    finally:
+        source.kill()

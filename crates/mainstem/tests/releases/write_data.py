@@ -1,4 +1,4 @@
-"""Writes the archives of a release: `write_data.py BINARY VERSION`. Needs the package confluent-kafka.
+"""Writes the archives of a release: `write_data.py BINARY VERSION`. Needs the package confluent-kafka, and PostgreSQL's programs.
 
 An archive has the working directory of a node that was killed, and `steps.json`: what a later binary must show. The expected rows follow
 from the input, never from Mainstem's output.
@@ -20,13 +20,19 @@ from pathlib import Path
 from typing import Any
 
 from archives import (
+    BUCKET,
+    BUCKET_OPTIONS,
     HERE,
     OPTIONS,
+    TRANSACTION_OPTIONS,
     Node,
     Row,
+    lines,
     pack,
     recording,
     relocate_lake,
+    source_of,
+    until,
     working_directory,
 )
 from confluent_kafka import (
@@ -37,12 +43,8 @@ from confluent_kafka import (
     TopicPartition,
 )
 from confluent_kafka.admin import AdminClient
+from version_5 import record_version_5
 
-TRANSACTION_OPTIONS = [
-    "transactional.id.expiration.ms=2147483647",
-    "transaction.state.log.num.partitions=2",
-    "transaction.abort.timed.out.transaction.cleanup.interval.ms=200",
-]
 SECURITY_OPTIONS = [
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users=User:ANONYMOUS",
@@ -102,9 +104,6 @@ ALTER MATERIALIZED VIEW draft RENAME TO tripled;
 CREATE MATERIALIZED VIEW middle AS SELECT CAST(approx_percentile_cont(0.5) WITHIN GROUP (ORDER BY n) AS BIGINT) AS n FROM readings;
 CREATE SINK kept FROM readings WITH (connector = 'sqlite', path = '{HERE}/kept.db');
 """
-BUCKET = f"file://{HERE}/bucket"
-# The bucket keeps its backups for ten years, which is the maximum.
-BUCKET_OPTIONS = [f"backup.bucket={BUCKET}", "backup.retention.ms=315360000000", "log.retention.check.interval.ms=1000"]
 PIPELINE = """name: shop
 owner: team-shop
 topics:
@@ -114,19 +113,8 @@ alerts:
 """
 
 
-def lines(rows: Iterable[Row]) -> str:
-    return "".join(json.dumps(row) + "\n" for row in rows)
-
-
 def numbers(start: int, end: int) -> str:
     return "".join(f"{number}\n" for number in range(start, end))
-
-
-def until(is_true: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 60
-    while not is_true():
-        if time.monotonic() > deadline:
-            raise TimeoutError
 
 
 def write_log(node: Node) -> None:
@@ -730,15 +718,8 @@ def record_version_4(binary: Path, folder: Path) -> None:
         write_definitions(node)
     with recording(binary, folder / "bucket.zip", options + BUCKET_OPTIONS) as node:
         write_bucket(node)
-    with recording(binary, folder / "mirror.zip", options) as node:
-        source = Node(binary, node.folder / "source", node.options)
-        source.folder.mkdir()
-        source.start()
-        try:
-            source.await_banner()
-            write_mirror(node, source)
-        finally:
-            source.kill()
+    with recording(binary, folder / "mirror.zip", options) as node, source_of(node) as source:
+        write_mirror(node, source)
 
 
 def main(binary: Path, version: int) -> None:
@@ -762,6 +743,8 @@ def main(binary: Path, version: int) -> None:
         record_version_3(binary, folder)
     if version >= 4:
         record_version_4(binary, folder)
+    if version >= 5:
+        record_version_5(binary, folder)
 
 
 if __name__ == "__main__":

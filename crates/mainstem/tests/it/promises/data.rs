@@ -175,8 +175,8 @@ fn heartbeat(shell: &Shell, frame: &[u8]) -> ErrorCode {
 }
 
 fn archives() -> impl Iterator<Item = &'static str> {
-    let files = super::FROZEN.iter().map(|(name, _)| *name);
-    files.filter(|name| name.contains(".zip") && !name.ends_with(super::transcripts::ARCHIVE))
+    super::promised()
+        .filter(|name| name.contains(".zip") && !name.ends_with(super::transcripts::ARCHIVE))
 }
 
 #[test]
@@ -192,9 +192,13 @@ fn the_data_of_every_release_grows_into_a_cluster() {
     let left_out = [
         "bucket.zip",
         "cluster.zip",
+        "database.zip",
         "disk.zip",
         "lake.zip",
         "mirror.zip",
+        "packs.zip",
+        "standby.zip",
+        "tables.zip",
         "types.zip",
         "views.zip",
     ];

@@ -18,7 +18,7 @@
 use std::time::{Duration, Instant};
 
 use super::names::{self, Names};
-use super::{FROZEN, Shell, cluster, releases};
+use super::{FROZEN, Shell, cluster, promised, releases};
 use crate::connect::until;
 
 const INDENT: &str = "    ";
@@ -161,8 +161,7 @@ fn the_programs_of_every_release_keep_working() {
     if let Ok(version) = std::env::var("RECORD") {
         return record(&format!("{version}/program.txt"));
     }
-    let files = FROZEN.iter().map(|(name, _)| *name);
-    let files = files.filter(|name| name.ends_with("program.txt"));
+    let files = promised().filter(|name| name.ends_with("program.txt"));
     let mut outcomes = Vec::new();
     let breaks: Vec<String> = files
         .rev()
