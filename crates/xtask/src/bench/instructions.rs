@@ -25,7 +25,7 @@ const TOLERANCE: f64 = 1.2;
 const START_MAX: Duration = Duration::from_secs(300);
 const WORKER: &str = "counted";
 /// A view limits the time of a step, and small steps cost more. A clock at a tenth of the speed keeps Callgrind's slowness from reaching that
-/// limit. With a slower one, the worker's heartbeats would come too late.
+/// limit. The clock also paces the heartbeats, which must stay within the session of the worker.
 const WORKER_CLOCK: &str = "+0 x0.1";
 const ORDERS: i64 = 100_000;
 const HANDSHAKES: u64 = 200;
