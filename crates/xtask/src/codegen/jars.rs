@@ -103,10 +103,13 @@ fn fetch_into(name: &str, artifacts: &[(&str, &str, &str)]) -> Result<PathBuf> {
          <dependencies>{dependencies}</dependencies></project>"
     );
     std::fs::write(directory.join("pom.xml"), pom)?;
+    // Even a quiet Maven prints escape sequences, and scripts parse the output of `cargo xtask nodes`.
+    #[expect(clippy::disallowed_methods, reason = "Maven inherits the stream")]
     let status = Command::new("mvn")
         .args(["-q", "-B", "dependency:copy-dependencies"])
         .arg(format!("-DoutputDirectory={}", libs.display()))
         .current_dir(&directory)
+        .stdout(std::io::stderr())
         .status()
         .context("mvn didn't start; is Maven installed?")?;
     if !status.success() {
