@@ -80,6 +80,12 @@ def wait_for_isr(cluster, topic, size):
     wait(f"an ISR of {size}", lambda: len(AdminClient(cluster.client()).list_topics(topic, 60).topics[topic].partitions[0].isrs) == size, pause=0.5)
 
 
+def follower_of(cluster, topic):
+    metadata = AdminClient(cluster.client()).list_topics(topic, 60)
+    leader = metadata.brokers[metadata.topics[topic].partitions[0].leader]
+    return next(it for it in reversed(cluster.servers) if it.port != leader.port)
+
+
 def odd_logs():
     source.create("gap", "inside", "empty", "codecs", "old")
     source.create("stamped", config={"message.timestamp.type": "LogAppendTime"})
@@ -303,7 +309,8 @@ def kills():
         cluster.link(command, source, f"{command}-.*")
         cluster.catches_up(command, source, *topics)
         configure(cluster, slow, "min.insync.replicas", 3)
-        cluster.servers[2].kill()
+        # A new leader may not know the last high watermark, and can't raise its own below the minimum ISR.
+        follower_of(cluster, slow).kill()
         wait_for_isr(cluster, slow, 2)
         cluster.catches_up(command, source, *topics)
         running = cluster.command("mirror", command, command)

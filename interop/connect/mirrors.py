@@ -158,6 +158,9 @@ class Apache(Servers):
                 subprocess.run([*java, "kafka.tools.StorageTool", "format", "-t", cluster, "-c", file], check=True, capture_output=True)
             commands.append(("kafka", [*java, "kafka.Kafka", file], port))
         self.start_all(commands)
+        if zookeeper:
+            # Such a broker listens before it registers.
+            wait("all brokers", lambda: len(AdminClient(self.client()).list_topics(timeout=60).brokers) == count, pause=0.5)
 
 
 class Site(Servers):
