@@ -62,9 +62,7 @@ class Applications:
 
 
 def kill_one(cluster):
-    server = RANDOM.choice(cluster.servers)
-    server.kill()
-    server.start()
+    cluster.restart(RANDOM.choice(cluster.servers))
 
 
 def counts(cluster):

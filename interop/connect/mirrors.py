@@ -56,6 +56,9 @@ class Servers(Clients):
         with ThreadPoolExecutor(8) as pool:
             list(pool.map(Server.start, [it for it in self.servers if it.process.poll() is not None]))
 
+    def restart(self, server: Server) -> None:
+        server.restart()
+
     def client(self, **more: Any) -> dict[str, Any]:
         return {"bootstrap.servers": self.bootstrap, "log_level": 0, **(self.login or {}), **{name.replace("_", "."): it for name, it in more.items()}}
 
@@ -158,9 +161,19 @@ class Apache(Servers):
                 subprocess.run([*java, "kafka.tools.StorageTool", "format", "-t", cluster, "-c", file], check=True, capture_output=True)
             commands.append(("kafka", [*java, "kafka.Kafka", file], port))
         self.start_all(commands)
-        if zookeeper:
-            # Such a broker listens before it registers.
-            wait("all brokers", lambda: len(AdminClient(self.client()).list_topics(timeout=60).brokers) == count, pause=0.5)
+        self.has_zookeeper = zookeeper
+        self.await_registrations(count)
+
+    def restart(self, server: Server) -> None:
+        server.kill()
+        self.await_registrations(len(self.servers) - 1)
+        server.start()
+        self.await_registrations(len(self.servers))
+
+    def await_registrations(self, count: int) -> None:
+        """A broker listens before it registers in ZooKeeper. It then exits if ZooKeeper still has the session of its previous run."""
+        if self.has_zookeeper:
+            wait(f"{count} brokers", lambda: len(AdminClient(self.client()).list_topics(timeout=60).brokers) == count, pause=0.5)
 
 
 class Site(Servers):
