@@ -95,7 +95,7 @@ class Bank:
 
 @pytest.mark.parametrize("node", [node_that_compacts], indirect=True)
 @pytest.mark.parametrize("kind", ["postgres", "mariadb"])
-def test_each_commit_is_whole(kind, node, request):
+def test_each_commit_is_whole(kind, node, request, eventually):
     """The cases share their servers, because those take longer to start than most cases take to run."""
     bank = Bank(request.getfixturevalue(kind), node, kind)
     bank.start_sink()
@@ -106,7 +106,8 @@ def test_each_commit_is_whole(kind, node, request):
     for case in (a_repair_of_an_idle_source, live, a_first_row, a_pause_with_compaction, kills_in_a_large_transaction, a_deleted_source):
         case(bank, node)
         bank.check(f"after {case.__name__}")
-        assert [task.get("trace") for task in node.tasks("copy")] == [None], case.__name__
+        # A slow or repeated write is reported until its commit, and the status follows the rows. A warning would stay.
+        eventually(f"no problem after {case.__name__}", lambda: [task.get("trace") for task in node.tasks("copy")], [None], seconds=30)
 
 
 def lose_the_note(bank, node):
