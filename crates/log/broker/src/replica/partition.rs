@@ -76,6 +76,8 @@ struct State {
     followed: Option<Followed>,
     /// True until a new log was synced once. A follower appends nothing before.
     is_new: bool,
+    /// A follower's log start as its checkpoint has it, while that is behind. The leader hears this one.
+    stored_start: Option<i64>,
     /// In the sync queue, or being synced.
     queued: bool,
     /// A sync was requested since the last one began.
@@ -193,6 +195,7 @@ impl Partition {
             suspects: Mutex::new(suspects),
             state: Mutex::new(State {
                 is_new: log.has_unsynced_files(),
+                stored_start: None,
                 local: LocalReplica::new(log, start, durability == Durability::Disk),
                 committed: OffsetWaiters::default(),
                 look_at: COMMIT_WAITS_LOOK,

@@ -7,6 +7,7 @@ mod fetcher;
 mod isr;
 mod limits;
 mod loans;
+mod log_starts;
 mod repair;
 mod responses;
 mod session;

@@ -30,7 +30,10 @@ impl Partition {
                 if state.local.log.failure().is_some() || !state.local.follows() {
                     return Err(PartitionError::Offline);
                 }
-                let position = state.local.position().filter(|_| !state.is_new);
+                let mut position = state.local.position().filter(|_| !state.is_new);
+                if let Some((position, stored)) = position.as_mut().zip(state.stored_start) {
+                    position.log_start = position.log_start.min(stored);
+                }
                 // With `Durability::Disk`, each append is in the journal or has requested a flush.
                 let must_ask = state.is_new || self.durability == Durability::PageCache;
                 let must_ask = must_ask && position.is_none() && !state.queued;
@@ -74,22 +77,29 @@ impl Partition {
         appended.inspect_err(|error| self.log_failure(error))
     }
 
-    /// Moves the log start towards the leader's. Returns true if it has moved. The caller then awaits [`Self::start_storable`], and
-    /// writes the checkpoints.
+    /// Moves the log start towards the leader's. Returns true while no checkpoint has it. The caller then awaits [`Self::start_storable`],
+    /// writes the checkpoints, and calls [`Self::on_start_stored`].
     pub(crate) fn follow_log_start(
         self: &Arc<Self>,
         sent: &Fetch,
         leaders: i64,
     ) -> Result<bool, PartitionError> {
-        let has_moved = self.with(|state| {
-            Ok(state
-                .local
-                .follow_log_start(sent, leaders.min(state.start_max()))?)
+        let (has_moved, is_unstored) = self.with(|state| {
+            let (before, start) = (state.local.log.log_start(), leaders.min(state.start_max()));
+            let has_moved = state.local.follow_log_start(sent, start)?;
+            state.stored_start = state.stored_start.or(has_moved.then_some(before));
+            Ok((has_moved, state.stored_start.is_some()))
         })?;
         if has_moved {
             self.sync_soon();
         }
-        Ok(has_moved)
+        Ok(is_unstored)
+    }
+
+    /// Notes that a checkpoint has this log start. The log start may have moved again meanwhile.
+    pub(crate) fn on_start_stored(&self, start: i64) {
+        let mut state = self.lock();
+        state.stored_start = (start < state.local.log.log_start()).then_some(start);
     }
 
     /// Truncates or empties the log. This is a barrier, and blocks. `checkpoint` writes the checkpoints of the node.

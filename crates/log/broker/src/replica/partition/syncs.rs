@@ -19,8 +19,8 @@ impl Partition {
         }
     }
 
-    /// Waits until a checkpoint would have the present log start. Whatever moved it has requested the flush.
-    pub(crate) async fn start_storable(&self) -> Result<(), PartitionError> {
+    /// Waits until a checkpoint would have the present log start, and returns that. Whatever moved it has requested the flush.
+    pub(crate) async fn start_storable(&self) -> Result<i64, PartitionError> {
         let start = self.with(|state| Ok(state.local.log.log_start()))?;
         loop {
             let progress = self.progress.notified();
@@ -31,7 +31,7 @@ impl Partition {
                 false => Err(PartitionError::Offline),
             });
             match is_storable? {
-                true => return Ok(()),
+                true => return Ok(start),
                 false => progress.await,
             }
         }

@@ -24,6 +24,7 @@ use super::limits::{
     FETCH_VERSION, FETCH_WAIT, READERS_WAIT, REPAIR_POLL, REQUEST_TIMEOUT, RETRY_MAX, RETRY_MIN,
 };
 use super::loans::Loans;
+use super::log_starts::LogStarts;
 use super::responses::{CopyError, Received, add_ranges, carry_out};
 use super::session::{Positions, Session, sessionless};
 use crate::deployment::peers::asks::Ask;
@@ -46,8 +47,7 @@ pub(super) struct Fetcher {
     members: OrderedMap<PartitionId, Member>,
     /// `None` during a round, so that a failure drops both.
     connection: Option<(Link, Session)>,
-    /// True if a log start has moved since the last checkpoint. The leader hears of it only afterwards.
-    must_checkpoint: bool,
+    log_starts: LogStarts,
     warnings: Warnings,
     served_first: PartitionId,
     loans: Loans,
@@ -80,8 +80,6 @@ enum RoundError {
     Link(#[from] LinkError),
     #[error("the leader responded with {0}")]
     Refused(ErrorCode),
-    #[error("can't store the new log start offsets: {0}")]
-    Checkpoint(#[from] std::io::Error),
     #[error(transparent)]
     Thread(#[from] JoinError),
 }
@@ -95,12 +93,15 @@ impl Member {
         Arc::ptr_eq(&self.partition, partition) && self.leader_epoch == *leader_epoch
     }
 
-    /// Returns the next position. Sets the flag if the log start has moved.
-    async fn prepare(&self, has_moved: &mut bool) -> Result<FollowerPosition, PartitionError> {
+    /// Returns the next position. Adds the partition to `moved` while no checkpoint has its log start.
+    async fn prepare(
+        &self,
+        moved: &mut Vec<Arc<Partition>>,
+    ) -> Result<FollowerPosition, PartitionError> {
         let position = self.partition.position(self.leader_epoch).await?;
         let start = self.leaders_log_start;
         if start > position.log_start && self.partition.follow_log_start(&position.fetch, start)? {
-            *has_moved = true;
+            moved.push(self.partition.clone());
             return self.partition.position(self.leader_epoch).await;
         }
         Ok(position)
@@ -171,7 +172,7 @@ impl Fetcher {
             leader,
             members: OrderedMap::new(),
             connection: None,
-            must_checkpoint: false,
+            log_starts: LogStarts::default(),
             warnings: Warnings::default(),
             served_first: PartitionId::default(),
             loans: Loans::default(),
@@ -215,7 +216,7 @@ impl Fetcher {
             self.take(&assigned.borrow_and_update());
         }
         self.lend();
-        let (wanted, wait) = self.positions().await?;
+        let (wanted, wait) = self.positions().await;
         if wanted.is_empty() {
             let _ = timeout(wait, self.newcomer(assigned)).await;
             return Ok(());
@@ -317,9 +318,9 @@ impl Fetcher {
     }
 
     /// The positions of the partitions that aren't paused, and the time until the next pause ends.
-    async fn positions(&mut self) -> Result<(Positions, Duration), RoundError> {
+    async fn positions(&mut self) -> (Positions, Duration) {
         let (mut wanted, mut wait, now) = (Positions::new(), FETCH_WAIT, Instant::now());
-        let has_readers = self.peers.has_readers();
+        let (has_readers, mut moved) = (self.peers.has_readers(), Vec::new());
         for (id, member) in &mut self.members {
             if self.loans.has(id) {
                 continue;
@@ -331,7 +332,7 @@ impl Fetcher {
                 continue;
             }
             if member.resumes <= now {
-                match member.prepare(&mut self.must_checkpoint).await {
+                match member.prepare(&mut moved).await {
                     Ok(position) => {
                         let throttle = member.throttle(&self.node);
                         match throttle.map(|it| it.take(0)).filter(|it| !it.is_zero()) {
@@ -351,18 +352,11 @@ impl Fetcher {
             }
             wait = wait.min(member.resumes - now);
         }
-        if self.must_checkpoint {
-            for (id, member) in self.members.iter_mut().filter(|it| it.1.repair.is_none()) {
-                if let Err(error) = member.partition.start_storable().await {
-                    wanted.remove(id);
-                    member.fail(&error.into(), &self.warnings);
-                }
-            }
-            let node = self.node.clone();
-            spawn_blocking(move || node.checkpoint()).await??;
-            self.must_checkpoint = false;
+        if !moved.is_empty() {
+            self.log_starts.store(&self.node, moved);
+            wait = wait.min(REPAIR_POLL);
         }
-        Ok((wanted, wait))
+        (wanted, wait)
     }
 
     fn request(&self, listed: FetchRequest, wait: Duration) -> Result<FetchRequest, RoundError> {

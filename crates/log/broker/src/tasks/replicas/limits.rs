@@ -46,5 +46,5 @@ pub(super) const SCRUB_RATE_MAX: u64 = 64 << 20;
 pub(super) const CLEANUP_INTERVAL: Duration = Duration::from_secs(5);
 /// Once in this many rounds of [`CLEANUP_INTERVAL`], it also removes old `*.cut` files, which hold the records that a truncation has removed.
 pub(super) const CLEANUPS_PER_EXPIRY: u64 = 120;
-/// How often a fetcher checks whether a repair has ended.
+/// How often a fetcher checks whether a repair or a checkpoint has ended.
 pub(super) const REPAIR_POLL: Duration = Duration::from_millis(20);

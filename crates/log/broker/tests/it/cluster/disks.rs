@@ -12,6 +12,7 @@ use super::replication::{TOPIC, await_equal_logs, await_isr, commit, produce_wit
 use super::{Nodes, until};
 use crate::hooked_disk::HookedDisk;
 use crate::metrics::get;
+use crate::power_failure::delete_records_request;
 use crate::wire::batch;
 
 /// The disk of the active controller hangs, but its heartbeats go on.
@@ -144,4 +145,27 @@ fn a_slow_cut_holds_up_no_other_partition() {
     check_other(b"while the log is flushed");
     drop(flushing);
     assert_eq!(await_equal_logs(&nodes).len(), 2);
+}
+
+#[test]
+fn a_follower_goes_on_copying_while_it_stores_a_new_log_start() {
+    let (nodes, faults) = start_faulty();
+    nodes.create(TOPIC, &[&[1, 2, 3]]);
+    commit(&nodes, &batch(b"to delete"));
+    let delete = |timeout_ms| {
+        let mut request = delete_records_request(TOPIC, 1);
+        request.timeout_ms = timeout_ms;
+        let response = nodes.wire(1).ask(2, &request);
+        ErrorCode::from_code(response.topics[0].partitions[0].error_code)
+    };
+    let storing = faults[1].inject("log-start-offset-checkpoint.tmp", Fault::SyncsHang);
+    until("a hanging checkpoint", || {
+        assert_eq!(delete(100), ErrorCode::RequestTimedOut);
+        faults[1].is_hanging.load(Ordering::Acquire).then_some(())
+    });
+    commit(&nodes, &batch(b"beside the checkpoint"));
+    assert_eq!(await_equal_logs(&nodes).len(), 2);
+    assert_eq!(delete(100), ErrorCode::RequestTimedOut);
+    drop(storing);
+    assert_eq!(delete(10_000), ErrorCode::None);
 }
