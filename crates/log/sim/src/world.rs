@@ -204,6 +204,11 @@ impl World {
             // An election by evidence must then find the complete replica, so all checks still hold.
             self.report.needs_operator = true;
             self.pass(1_000)?;
+            // The last faults can still end a session, and only the nodes that serve can be elected.
+            while !self.all_serve() {
+                self.wait_for("serve", Self::all_serve)?;
+                self.pass(1_000)?;
+            }
             self.ask_controller(faults::unclean_election())?;
             self.wait_for("heal", Self::is_whole)?;
         }
