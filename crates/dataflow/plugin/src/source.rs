@@ -31,7 +31,7 @@ pub struct Batch {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicDrift {
     pub topic: String,
-    /// It continues a sentence after "because".
+    /// It continues a sentence after "because". See also [`Self::is_about_columns`].
     pub cause: String,
     /// Changes when the table drifts again, even for the same cause.
     pub version: u64,
@@ -45,6 +45,11 @@ impl TopicDrift {
 
     pub fn is_recovery(&self) -> bool {
         self.cause.contains(Self::RECOVERED)
+    }
+
+    /// True for a text with the cause of a table whose columns have changed. Every such cause must have this word.
+    pub fn is_about_columns(cause: &str) -> bool {
+        cause.contains("column")
     }
 }
 

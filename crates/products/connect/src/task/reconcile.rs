@@ -11,7 +11,7 @@ use mainstem_jobs::reconcile::{
     self, ReconcileEnds, ReconcileOutcome, ReconcileRequest, ReconcileVerdict, ResolvedDeadLetters,
 };
 use mainstem_jobs::redrive::{DeadLetterOwner, RedriveProgress};
-use mainstem_plugin::{BadRecord, Context, Direction, Error, FarEnd};
+use mainstem_plugin::{BadRecord, Context, Direction, Error, FarEnd, TopicDrift};
 use mainstem_protocol::Str;
 
 use super::stages::{Failure, Stages};
@@ -72,7 +72,12 @@ impl Comparison {
             let only = stages.route(only.as_str().into());
             drifts.retain(|(topic, _)| **topic == *only);
         }
-        let outcome = self.compare(&plan, caller.unwrap_or(&owner), request).await;
+        let altered = drifts
+            .iter()
+            .filter(|(_, entry)| (entry.note.as_deref()).is_some_and(TopicDrift::is_about_columns));
+        let altered = altered.map(|(topic, _)| topic.clone()).collect();
+        let rights = caller.unwrap_or(&owner);
+        let outcome = self.compare(&plan, rights, request, altered).await;
         if let Some(capture) = &capture
             && outcome
                 .as_ref()
@@ -90,6 +95,7 @@ impl Comparison {
         plan: &Plan,
         rights: &Permissions,
         request: &ReconcileRequest,
+        altered: Vec<Str>,
     ) -> Result<ReconcileOutcome, Error> {
         let Some(far_end) = (self.service.options.extras)(plan.connector).far_end else {
             return Err(Error::fatal(format!(
@@ -138,6 +144,7 @@ impl Comparison {
                         open(context).await?,
                         stages,
                         (cluster.clone(), id),
+                        altered,
                     )
                     .await?,
                 )

@@ -22,6 +22,9 @@ pub struct TableDef {
     /// MariaDB's `WITH SYSTEM VERSIONING`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_versioned: bool,
+    /// The names of its dropped and renamed columns, the latest first. Copies keep those columns.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub former_columns: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -67,6 +67,11 @@ pub(super) fn cause(
             if after.is_required || has_default || is_generated {
                 return Some(format!("its new column {name} has values in older rows"));
             }
+            if old.former_columns.iter().any(|it| is_same(it, name)) {
+                return Some(format!(
+                    "its new column {name} has the name of a former one"
+                ));
+            }
             continue;
         };
         let effect = match is_generated {

@@ -340,8 +340,12 @@ impl<'a> Edit<'a> {
                 .or(self.forced_charset.as_ref())
                 .unwrap_or(&self.old.charset),
         );
+        let mut former_columns = self.traces().removed;
+        former_columns.extend_from_slice(&self.old.former_columns);
+        former_columns.truncate(COLUMNS_MAX);
         let mut table = TableDef {
             charset,
+            former_columns,
             is_versioned: self.is_versioned,
             ..TableDef::default()
         };

@@ -21,6 +21,9 @@ use crate::task::stages::{Failure, Stages};
 use crate::topics::Follower;
 use crate::topics::offsets::Offsets;
 
+/// The cell of a field that is present and null. A missing field counts as [`RowFingerprint::NULL`].
+const EXPLICIT_NULL: u32 = u32::MAX;
+
 pub(super) struct SourceEnds {
     tables: Box<dyn Captured>,
     stages: Stages,
@@ -28,6 +31,8 @@ pub(super) struct SourceEnds {
     routes: BTreeMap<Arc<str>, Arc<str>>,
     /// The same for the tables that aren't scanned. Their records may share a topic with those of the others.
     other_routes: BTreeMap<Arc<str>, Arc<str>>,
+    /// The topics whose tables have drifted by a change of their columns.
+    altered: Vec<Str>,
     starts_late: bool,
     offsets: Follower<Offsets>,
     /// The client and the transactional id of a repair.
@@ -41,6 +46,7 @@ impl SourceEnds {
         mut tables: Box<dyn Captured>,
         mut stages: Stages,
         repairer: (Cluster, String),
+        altered: Vec<Str>,
     ) -> Result<Self, Error> {
         if let Some(only) = &of.only {
             tables.retain(std::slice::from_ref(only));
@@ -65,6 +71,7 @@ impl SourceEnds {
         Ok(Self {
             routes,
             other_routes,
+            altered,
             starts_late: all.iter().any(|(_, has_old_rows)| !has_old_rows),
             offsets: offsets.map_err(Error::retry)?,
             tables,
@@ -84,6 +91,17 @@ impl SourceEnds {
         })
     }
 
+    /// A sink keeps the value of a column that a record lacks. A new column may have the name of a dropped one, so after a change of the
+    /// columns, only a record with that field can stand for NULL.
+    fn print(&mut self, record: &plugin::Record) -> Result<RowFingerprint, BadRecord> {
+        let mut print = self.tables.print(record)?;
+        if self.altered.iter().any(|it| **it == *record.topic) {
+            let nulls = (print.cells.iter_mut()).filter(|it| **it == RowFingerprint::NULL);
+            nulls.for_each(|it| *it = EXPLICIT_NULL);
+        }
+        Ok(print)
+    }
+
     /// The next rows of the tables, as the task would write them.
     async fn next_rows(&mut self) -> Result<Option<Vec<(RowFingerprint, plugin::Record)>>, Error> {
         let Some(records) = self.tables.scan().await? else {
@@ -96,7 +114,7 @@ impl SourceEnds {
                 .transform(record)
                 .map_err(|it| Error::fatal(it.explain()))?;
             if let Some(record) = transformed {
-                rows.push((self.tables.print(&record).map_err(Error::fatal)?, record));
+                rows.push((self.print(&record).map_err(Error::fatal)?, record));
             }
         }
         Ok(Some(rows))
@@ -206,7 +224,7 @@ impl ReconcileEnds for SourceEnds {
             let mut prints = RowFingerprints::with_capacity(records.len());
             for (at, stored) in records.iter().enumerate() {
                 let record: Result<_, BadRecord> = verdict(self.decode(stored).await)?;
-                prints.push((at, record.and_then(|record| self.tables.print(&record))));
+                prints.push((at, record.and_then(|record| self.print(&record))));
             }
             // Without their keys, all rows would look missing.
             match prints.iter().find_map(|(_, print)| print.as_ref().err()) {
