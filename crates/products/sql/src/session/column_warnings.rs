@@ -106,14 +106,13 @@ fn warnings(
                 }
             }
             let has = |names: &[String]| names.iter().any(|it| difference.names.contains(it));
+            let is_starred = uses.has_wildcard_on(&difference.source);
             let matters = match difference.cause {
                 Cause::Decimal | Cause::Enum | Cause::Order => is_compared && has(&uses.ordered),
                 Cause::Equality => is_compared && (has(&uses.ordered) || has(&uses.matched)),
                 Cause::Real => has(&uses.tested),
-                Cause::Lost(_) | Cause::Retyped(_) => {
-                    is_input && (uses.has_wildcard || has(&uses.named))
-                }
-                Cause::Generated | Cause::Added => is_input && uses.has_wildcard,
+                Cause::Lost(_) | Cause::Retyped(_) => is_input && (is_starred || has(&uses.named)),
+                Cause::Generated | Cause::Added => is_input && is_starred,
                 Cause::Inherited | Cause::Stopped(_) => is_input,
             };
             if matters {

@@ -5,7 +5,7 @@ use std::ops::ControlFlow::{self, Continue};
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
     FunctionArguments, GroupByExpr, JoinConstraint, JoinOperator, OrderByKind, Query, Select,
-    SelectItem, SetExpr, Visitor, WindowType,
+    SelectItem, SetExpr, TableFactor, Visitor, WindowType,
 };
 use mainstem_syntax::statement::normal;
 use mainstem_syntax::walk;
@@ -20,7 +20,8 @@ const TEXT_FUNCTIONS: &str = "coalesce nullif ifnull nvl concat concat_ws substr
 #[derive(Default)]
 pub(super) struct Uses {
     pub(super) named: Vec<String>,
-    pub(super) has_wildcard: bool,
+    /// The last parts of the names that a `*` selects from. An empty one stands for any name.
+    starred: Vec<String>,
     pub(super) ordered: Vec<String>,
     /// Those whose equality matters.
     pub(super) matched: Vec<String>,
@@ -96,11 +97,26 @@ fn key_origins(key: &Expr, items: &[SelectItem]) -> Vec<String> {
     }
 }
 
+/// A subquery is left out, because it has select items of its own.
+fn direct_inputs(select: &Select) -> impl Iterator<Item = String> {
+    let joined = select.from.iter().flat_map(|it| &it.joins);
+    let first = select.from.iter().map(|it| &it.relation);
+    (first.chain(joined.map(|it| &it.relation))).filter_map(|input| match input {
+        TableFactor::Table { name, .. } => name.0.last()?.as_ident().cloned().map(normal),
+        TableFactor::NestedJoin { .. } => Some(String::new()),
+        _ => None,
+    })
+}
+
 impl Uses {
     pub(super) fn of(query: &Query) -> Self {
         let mut uses = Self::default();
         let _ = walk::visit(query, &mut uses);
         uses
+    }
+
+    pub(super) fn has_wildcard_on(&self, input: &str) -> bool {
+        self.starred.iter().any(|it| input.ends_with(it))
     }
 
     fn order(&mut self, expr: &Expr) {
@@ -165,7 +181,7 @@ impl Uses {
         for item in &select.projection {
             let (SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) = item
             else {
-                self.has_wildcard = true;
+                self.starred.extend(direct_inputs(select));
                 continue;
             };
             if has_all_keys {
