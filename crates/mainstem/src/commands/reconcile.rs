@@ -144,7 +144,7 @@ fn copies<'a>(subjects: &'a Subjects, name: &str) -> Result<(Vec<Copy<'a>>, Vec<
         .and(subjects.snapshot.failure(Part::Jobs));
     unknown.extend(hidden.map(|cause| format!("its views and sinks: {cause}")));
     if copies.is_empty() && unknown.is_empty() {
-        let hint = subjects.unseen.first().map_or(
+        let hint = subjects.unseen.last().map_or(
             "name a connector, sink or view; list them: mainstem status   ·   to undo the repair of a deleted one, create it again first",
             String::as_str,
         );

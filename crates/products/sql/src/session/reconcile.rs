@@ -35,7 +35,17 @@ impl Session {
                 sharer: sharer(name, &catalog),
                 uncopied: uncopied(job, &catalog),
             };
-            Ok(comparison.run(request).await)
+            let secrets = match &comparison.subject {
+                Subject::Sink(sink) => sink.secrets(),
+                Subject::View(_) => Vec::new(),
+            };
+            let mut outcome = comparison.run(request).await;
+            for cause in &mut outcome.unchecked {
+                if secrets.iter().any(|it| cause.starts_with(&it.to_string())) {
+                    cause.push_str("; this comparison runs on your machine, so provide it there");
+                }
+            }
+            Ok(outcome)
         })
     }
 }

@@ -20,7 +20,20 @@ impl Session {
         let all = self.connected().await?.definitions.catalog().await?;
         let catalog = visible(&self.rights, all.clone());
         let old = catalog.get(&name.text).or(catalog.connector(&name.text));
-        let old = old.ok_or_else(|| missing(name, &catalog))?;
+        let old = old.ok_or_else(|| match catalog.database_of(&name.text) {
+            Some(_) => {
+                let message = format!(
+                    "no view reads {}, so there is nothing to rebuild",
+                    name.text
+                );
+                let hint = "queries and a sink of the whole source follow a table by themselves";
+                SqlError::new(message)
+                    .of(ErrorClass::NoTable)
+                    .hint(hint)
+                    .at(name.place)
+            }
+            None => missing(name, &catalog),
+        })?;
         // The user's catalog may show a view as a table.
         check_drop(&self.rights, &name.text, all.get(&name.text).unwrap_or(old))?;
         let table = match old.is_inferred {
