@@ -116,6 +116,12 @@ fn a_user_replaces_and_widens_a_view_that_has_a_reader() {
     until("the wider column", || {
         run(ann(&secured, "SELECT n FROM ann_top"), "").out == "12.5\n"
     });
+    let refused = run(secured.admin("sql"), "REBUILD ann_sum");
+    let taken = Vec::from_iter(refused.err.lines().filter(|it| it.contains("its owner")));
+    assert!(
+        matches!(taken[..], [line] if line.contains("take ann_sum from its owner User:ann")),
+        "{refused:?}"
+    );
 }
 
 #[test]

@@ -53,15 +53,26 @@ impl Draft<'_> {
     pub(crate) fn view(
         &self,
         name: &Name,
+        query: Box<ast::Query>,
+        options: WithOptions,
+    ) -> Result<(Definition, Query), SqlError> {
+        self.view_storing(name, query, options, &|it| self.catalog.is_loaded(it))
+    }
+
+    /// `may_store` chooses the sources of which the view may store every row.
+    fn view_storing(
+        &self,
+        name: &Name,
         mut query: Box<ast::Query>,
         options: WithOptions,
+        may_store: &dyn Fn(&str) -> bool,
     ) -> Result<(Definition, Query), SqlError> {
         let Expanded {
             views, functions, ..
         } = self.catalog.expand(&mut query)?;
         let mut view = View::new(name, query, options, self.catalog.topics())?;
         check_topic(name, &view.topic, self.catalog)?;
-        let (body, result) = view.plan_or_store(&|it| self.catalog.is_loaded(it))?;
+        let (body, result) = view.plan_or_store(may_store)?;
         let is_on_flink = view.flink.is_some();
         if view.retention.is_some() && result.is_table() {
             let message = "this view has a key, so it keeps each row until its query removes it";

@@ -16,6 +16,7 @@ mod jobs;
 mod keyless;
 mod lakes;
 mod lookup;
+mod outgrown;
 mod output;
 mod propose;
 mod read;

@@ -87,13 +87,13 @@ fn is_readable(old: &Column, new: &TopicSchema) -> bool {
     })
 }
 
-/// A definition and all that depend on it, in the order of their creation.
-pub(crate) fn affected<'a>(name: &str, catalog: &'a Catalog) -> Vec<(&'a str, &'a Definition)> {
+/// Some definitions and all that depend on them. The first root comes first, and the others follow in the order of their creation.
+pub(crate) fn affected<'a>(roots: &[&str], catalog: &'a Catalog) -> Vec<(&'a str, &'a Definition)> {
     let (mut names, mut results) = (BTreeSet::new(), BTreeSet::new());
     let mut all = catalog.in_order();
     all.retain(|(other, found)| {
         let topic = catalog.topic_of(other);
-        let is_affected = *other == name
+        let is_affected = roots.contains(other)
             || found.uses().any(|used| names.contains(used))
             || topic.is_some_and(|topic| results.contains(topic));
         if is_affected {
@@ -102,6 +102,7 @@ pub(crate) fn affected<'a>(name: &str, catalog: &'a Catalog) -> Vec<(&'a str, &'
         }
         is_affected
     });
+    all.sort_by_key(|(other, _)| Some(other) != roots.first());
     all
 }
 
@@ -130,21 +131,22 @@ impl Readers {
 /// New statements with their texts, by the names that they define.
 pub(crate) type Statements<'a> = BTreeMap<&'a str, (&'a Statement, &'a str)>;
 
-/// Returns the steps, and the catalog after them. The first step is for `name`, which has a new statement. Those that depend on it may have one.
+/// Returns the steps, and the catalog after them. Each root has a new statement, and those that depend on them may have one.
 pub(crate) fn plan(
-    name: &str,
+    roots: &[&str],
     statements: &Statements<'_>,
     before: &Catalog,
     readers: Readers,
 ) -> Result<(Vec<Step>, Catalog), SqlError> {
-    let affected = affected(name, before);
+    let affected = affected(roots, before);
     let mut after = before.without(|other| affected.iter().any(|(name, _)| *name == other));
     let mut steps: Vec<Step> = Vec::new();
     for (other, old) in affected {
         before.check_readable(other)?;
         let blocked = |error: SqlError| {
             SqlError::new(format!(
-                "{other} depends on {name}, and can't be rebuilt: {}",
+                "{other} depends on {}, and can't be rebuilt: {}",
+                roots.join(" or "),
                 error.message
             ))
             .hint(format!("first: DROP {} {}", old.kind, identifier(other)))
@@ -210,7 +212,10 @@ fn define(
             query,
             options,
         } => {
-            let (new, query) = draft.view(&name, query, options)?;
+            // The new version of a source doesn't say whether it is a loaded file.
+            let has_stored = |it: &str| old.stores_sources && old.reads.iter().any(|own| own == it);
+            let may_store = |it: &str| has_stored(it) || catalog.is_loaded(it);
+            let (new, query) = draft.view_storing(&name, query, options, &may_store)?;
             check_dead_letters(&new, catalog)?;
             Ok((new, Some(query)))
         }

@@ -180,5 +180,5 @@ fn plan(
         .zip(all.get(root));
     let own = own.map_or(Readers::Rebuilt, |((_, new), old)| Readers::after(new, old));
     let statements = (statements.iter()).map(|(new, it)| (&*new.name, (it, &*new.text)));
-    Ok(rebuild::plan(root, &statements.collect(), all, readers.unwrap_or(own))?.0)
+    Ok(rebuild::plan(&[root], &statements.collect(), all, readers.unwrap_or(own))?.0)
 }

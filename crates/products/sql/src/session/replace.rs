@@ -12,13 +12,14 @@ use mainstem_syntax::statement::{Name, ObjectKind, Parsed, ReplaceConsent, State
 
 use super::beside::{Initiator, gaps, is_built, keep_states, new_rows};
 use super::hiding::check_new_name;
+use super::outgrown::OtherInputs;
 use super::output::{check_empty, has_records};
 use super::store::new_sources;
 use super::undeclared::{Inferred, Inputs};
 use super::{Session, StatementResult, retention};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::{check_drop, check_job, check_new, require_topic, visible};
-use crate::define::rebuild::{self, Readers, Statements, Step, affected};
+use crate::define::rebuild::{Readers, Step, affected};
 
 impl Session {
     /// The new query of a view may use columns that its captured tables have gained, as after a rename.
@@ -86,14 +87,25 @@ impl Session {
         }
         check_undisturbed(&name.text, &all)?;
         let inferred = self.infer(inputs, &shown).await?;
-        let new = Statements::from([(&*name.text, (&statement, &*create.text))]);
+        let (new, mut others) = ((&statement, &*create.text), OtherInputs::default());
         let readers = Readers::after(&statement, old);
-        // Errors of the planner name tables and columns, so it first sees only what the user may.
-        if self.rights.caller().is_some() {
-            let known = inferred.added_to(shown.clone());
-            rebuild::plan(&name.text, &new, &known, readers)?;
-        }
-        let mut steps = self.steps(&name.text, (&new, readers), (&all, &inferred))?;
+        let mut steps = loop {
+            let plan = |all: &Catalog| {
+                others.plan((&name.text, new), &inferred.added_to(all.clone()), readers)
+            };
+            // Errors of the planner name tables and columns, so it first sees only what the user may.
+            if self.rights.caller().is_some() {
+                plan(&shown)?;
+            }
+            new_sources(&self.rights, &inferred, &mut all.clone())?;
+            let steps = self.authorized(&name.text, plan(&all)?)?;
+            if !self.find_outgrown(&mut others, &steps, &all).await? {
+                break steps;
+            }
+            for other in others.outgrown() {
+                check_owner(&self.rights, other, (&all, &shown))?;
+            }
+        };
         if let Some(model) = model.filter(|it| !it.is_job()) {
             steps[0].new.follow(model);
         }
@@ -104,7 +116,9 @@ impl Session {
             keep_states(&cluster, &mut steps, &known).await?;
         }
         let gaps = gaps(&cluster, &steps, &known).await?;
-        let effects = [self.effects(&cluster, &steps, &known).await?, gaps.clone()].concat();
+        let widened = (others.outgrown()).map(|it| format!("widen the columns of {it} too"));
+        let rebuilt = self.effects(&cluster, &steps, &known).await?;
+        let effects = [widened.collect(), rebuilt, gaps.clone()].concat();
         if consent.is_none() && !effects.is_empty() {
             let what = format!("replacing {}", name.text);
             return Err(ask_consent(&what, &effects, &create.text));
@@ -153,16 +167,12 @@ impl Session {
         Ok(())
     }
 
-    /// Plans the steps, and checks that the user could create what they create.
-    fn steps(
+    /// Makes the user the author of the steps, and checks that they could create what those create.
+    fn authorized(
         &self,
         name: &str,
-        (new, readers): (&Statements<'_>, Readers),
-        (all, inferred): (&Catalog, &Inferred),
+        (mut steps, after): (Vec<Step>, Catalog),
     ) -> Result<Vec<Step>, SqlError> {
-        new_sources(&self.rights, inferred, &mut all.clone())?;
-        let (mut steps, after) =
-            rebuild::plan(name, new, &inferred.added_to(all.clone()), readers)?;
         for step in &mut steps {
             step.author = self.rights.caller().map(ToString::to_string);
             if step.name == name {
@@ -209,6 +219,11 @@ impl Session {
                 effects.push(format!(
                     "refill the sink {name}: all rows of {table} are deleted first, and new rows that it refuses go to the DLQ"
                 ));
+            }
+            if let Some(owner) = (step.old.owner.as_ref())
+                .filter(|_| step.query.is_some() && step.old.owner != step.new.owner)
+            {
+                effects.push(format!("take {name} from its owner {owner}: it then runs with your permissions, and no longer commits together with that user's views"));
             }
             if step.keeps_state {
                 effects.push(format!("pause {name} until the switch: its new version continues with its state, because its input has lost records"));
@@ -339,7 +354,7 @@ pub(super) fn check_owner(
     name: &str,
     (all, shown): (&Catalog, &Catalog),
 ) -> Result<(), SqlError> {
-    for (other, found) in affected(name, all) {
+    for (other, found) in affected(&[name], all) {
         if other != name && shown.get(other) != Some(found) {
             let message = format!("something that you may not see uses {name}");
             return Err(SqlError::new(message).hint("ask an admin"));
@@ -375,7 +390,7 @@ pub(super) async fn changed_settings(
 
 /// Fails if another replacement changes what this one does, or is about to read it.
 pub(super) fn check_undisturbed(name: &str, catalog: &Catalog) -> Result<(), SqlError> {
-    let affected = affected(name, catalog).into_iter();
+    let affected = affected(&[name], catalog).into_iter();
     catalog.check_settled(
         affected.flat_map(|(name, _)| catalog.readers(name).into_iter().chain([name])),
     )
@@ -387,8 +402,12 @@ pub(super) fn check_inputs_unchanged(
     steps: &[Step],
     (planned, catalog): (&Catalog, &Catalog),
 ) -> Result<(), SqlError> {
-    check_unchanged(name, steps, catalog)?;
-    check_undisturbed(name, catalog)?;
+    let others = steps.iter().filter(|it| it.old.is_inferred);
+    let roots = Vec::from_iter([name].into_iter().chain(others.map(|it| &*it.name)));
+    check_unchanged(&roots, steps, catalog)?;
+    for root in roots {
+        check_undisturbed(root, catalog)?;
+    }
     let used = steps.iter().flat_map(|step| step.new.uses());
     let mut kept = used.filter(|used| steps.iter().all(|step| step.name != *used));
     catalog.check_settled(kept.clone())?;
@@ -399,13 +418,13 @@ pub(super) fn check_inputs_unchanged(
     }
 }
 
-fn check_unchanged(name: &str, steps: &[Step], catalog: &Catalog) -> Result<(), SqlError> {
-    let now = affected(name, catalog)
+fn check_unchanged(roots: &[&str], steps: &[Step], catalog: &Catalog) -> Result<(), SqlError> {
+    let now = affected(roots, catalog)
         .into_iter()
         .map(|(_, found)| found.run());
     match now.eq(steps.iter().map(|step| step.old.run())) {
         true => Ok(()),
-        false => Err(changed_meanwhile(name)),
+        false => Err(changed_meanwhile(roots[0])),
     }
 }
 

@@ -2,24 +2,21 @@
 //!
 //! See `docs/adr/0055-types-from-files.md`.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Instant;
 
-use mainstem_client::{Cluster, Record};
-use mainstem_exec::reader::TopicReader;
-use mainstem_rows::guess::rounded;
+use mainstem_client::Cluster;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{Name, Statement};
-use mainstem_views::decode::{guessed_row, widen};
 
 use super::Session;
 use super::beside::{Initiator, losses};
+use super::outgrown::{OtherInputs, cover, statement_for};
 use super::replace::check_undisturbed;
 use super::undeclared::Inferred;
 use crate::catalog::definitions::{Catalog, Definition};
-use crate::define::proposal::for_rows;
-use crate::define::rebuild::{self, Readers, Step};
+use crate::define::rebuild::{Readers, Step};
 use crate::jobs::report::replaced_inputs;
 use crate::jobs::worker::{SqlWorker, WorkerOptions};
 use crate::limits::{WIDENING_RETRY, WIDENING_WAIT_MAX};
@@ -45,7 +42,8 @@ impl Session {
     ) -> Result<(), SqlError> {
         let (name, began) = (&narrow.topic, Instant::now());
         let cluster = self.connected().await?.cluster.clone();
-        let mut failed: Option<(String, SqlError)> = None;
+        // The statements of a replacement that has failed.
+        let mut failed: Option<(BTreeSet<String>, SqlError)> = None;
         loop {
             let all = self.connected().await?.definitions.catalog().await?;
             let old = all.get(name).and_then(|it| Some((it, it.schema.clone()?)));
@@ -58,10 +56,12 @@ impl Session {
                 return Ok(());
             };
             if let Some(next) = &old.next {
+                let steps = all.replaced(&next.root.0).into_iter();
+                let tried = steps.map(|it| it.2.definition.statement.clone()).collect();
                 let error = self.await_switch(&next.root.0).await.err();
                 match error {
                     Some(error) if error.cluster.is_some() => return Err(error),
-                    error => failed = error.map(|it| (next.definition.statement.clone(), it)),
+                    error => failed = error.map(|it| (tried, it)),
                 }
                 continue;
             }
@@ -74,10 +74,17 @@ impl Session {
                     rows.columns.extend(added.cloned());
                     rows.spellings.clone_from(&wide.spellings);
                     // A refusal comes before the whole topic is read.
-                    plan(&cluster, (old, &rows), &all).await?;
+                    let mut others = OtherInputs::default();
+                    plan(&cluster, (old, &rows), &others, &all).await?;
                     cover(&cluster, &mut rows, narrow).await?;
-                    let steps = plan(&cluster, (old, &rows), &all).await?;
-                    if let Some((_, error)) = failed.take_if(|it| it.0 == steps[0].new.statement) {
+                    let steps = loop {
+                        let steps = plan(&cluster, (old, &rows), &others, &all).await?;
+                        if !self.find_outgrown(&mut others, &steps, &all).await? {
+                            break steps;
+                        }
+                    };
+                    let planned = steps.iter().map(|it| it.new.statement.clone()).collect();
+                    if let Some((_, error)) = failed.take_if(|it| it.0 == planned) {
                         return Err(error);
                     }
                     self.build_beside(
@@ -99,77 +106,19 @@ impl Session {
     }
 }
 
-/// Widens the columns for all records of the topic, so that one replacement is enough.
-async fn cover(
-    cluster: &Cluster,
-    rows: &mut TopicSchema,
-    narrow: &TopicSchema,
-) -> Result<(), SqlError> {
-    each_record(cluster, narrow, &mut |record| {
-        _ = widen(rows, &record.borrowed());
-    })
-    .await?;
-    // A pass of its own, because the last record can decide a type.
-    let mut found = None;
-    let mut look = |record: &Record| {
-        found = found.or_else(|| {
-            rounded(
-                narrow,
-                rows,
-                guessed_row(narrow.format, &record.borrowed())?.0,
-            )
-        });
-    };
-    each_record(cluster, narrow, &mut look).await?;
-    match found {
-        Some(column) => Err(SqlError::new(format!(
-            "{column} has integers that a DOUBLE would round"
-        ))),
-        None => Ok(()),
-    }
-}
-
-async fn each_record(
-    cluster: &Cluster,
-    source: &TopicSchema,
-    visit: &mut (dyn FnMut(&Record) + Send),
-) -> Result<(), SqlError> {
-    let mut reader = TopicReader::begin(cluster.clone(), &[&source.topic]).await?;
-    while !reader.has_caught_up() {
-        reader.poll().await?.iter().for_each(&mut *visit);
-    }
-    Ok(())
-}
-
 /// The steps that give a source these rows. Fails if they would need the user's consent.
 async fn plan(
     cluster: &Cluster,
     (old, rows): (&Definition, &TopicSchema),
+    others: &OtherInputs,
     all: &Catalog,
 ) -> Result<Vec<Step>, SqlError> {
-    // The statement for a format of the registry has no columns.
-    let is_derived = rows.format.schema_type().is_some();
-    let (text, source) = (
-        if is_derived {
-            old.statement.clone()
-        } else {
-            for_rows(rows)
-        },
-        &rows.topic,
-    );
+    let source = &rows.topic;
     if !old.is_inferred {
         return Err(SqlError::new(format!("{source} is declared now")));
     }
-    let statement = Statement::CreateTopic {
-        name: Name {
-            text: source.clone(),
-            place: None,
-        },
-        schema: rows.clone(),
-    };
-    let new = (&statement, text.trim_end_matches(';'));
-    let (mut steps, after) =
-        rebuild::plan(source, &[(&**source, new)].into(), all, Readers::Continued)?;
+    let (statement, text) = statement_for(old, rows);
+    let (mut steps, after) = others.plan((source, (&statement, &text)), all, Readers::Continued)?;
     steps[0].new.follow(old);
     let replaced = replaced_inputs(cluster).await?;
     for step @ Step { name, .. } in &steps {
