@@ -5,7 +5,9 @@ import functools
 import re
 import sqlite3
 
+import lake
 import psycopg
+import pyarrow
 import pytest
 import requests
 from harness import DIR, wait
@@ -354,7 +356,8 @@ def test_a_view_follows_another_type_or_names_the_remedy(postgres, node, eventua
     migrate(postgres, "CREATE TABLE t (id int PRIMARY KEY, k int, s text, p numeric, r real, ps numeric[], days date[]); INSERT INTO t VALUES (1, 10, '10', 9.5, 1.1, '{9.5,100}', '{2026-01-31}'), (2, 9, '9', 25, 2, NULL, NULL)")
     node.run("sql", "--wait", "-e", source(postgres))
     views = {"quarters": "SELECT sum(k / 4) AS x FROM {}t", "largest": "SELECT max(s) AS x FROM {}t", "prices": "SELECT sum(p) AS x FROM {}t"}
-    node.sql("; ".join(f"CREATE MATERIALIZED VIEW {name} AS {text.format('shop.')}" for name, text in {**views, "whole": "SELECT * FROM {}t"}.items()))
+    starred = {"whole": "SELECT * FROM {}t", "listed": "WITH ids AS (SELECT * FROM (SELECT id FROM {}t) s) SELECT * FROM ids"}
+    node.sql("; ".join(f"CREATE MATERIALIZED VIEW {name} AS {text.format('shop.')}" for name, text in {**views, **starred}.items()))
     node.sql(f"CREATE SINK copy FROM prices WITH (connector = 'sqlite', path = '{DIR / 'prices.db'}')")
 
     def compare(name):
@@ -372,8 +375,85 @@ def test_a_view_follows_another_type_or_names_the_remedy(postgres, node, eventua
     postgres.sql("ALTER TABLE t ALTER k TYPE numeric(10,2), ALTER s TYPE int USING s::int, ADD COLUMN more int")
     for name, cause in [("quarters", 'an old type of column "k"'), ("largest", 'an old type of column "s"'), ("whole", 'lacks the new column "more"')]:
         wait(cause, lambda name=name, cause=cause: cause in query(node, f"SELECT * FROM {name}")[1])
+    assert "warning: listed" not in query(node, "SELECT * FROM listed")[1]
     node.sql("REBUILD shop.t CONFIRMED")
     for name in views:
         compare(name)
     postgres.sql("ALTER TABLE t ALTER s TYPE bigint; UPDATE t SET s = 5000000000 WHERE id = 2")
     compare("largest")
+
+
+def test_two_joined_tables_widen_together(postgres, node, eventually):
+    migrate(postgres, "; ".join(f"CREATE TABLE {it} (id int PRIMARY KEY, p numeric(10,2)); INSERT INTO {it} VALUES (1, 1)" for it in "ab"))
+    text = "SELECT a.id, a.p AS pa, b.p AS pb FROM {0}a a JOIN {0}b b ON a.id = b.id"
+    node.run("sql", "--wait", "-e", f"{source(postgres)}; CREATE MATERIALIZED VIEW v AS {text.format('shop.')}")
+
+    def widen(scale):
+        value = "0." + "1" * scale
+        postgres.sql("; ".join(f"ALTER TABLE {it} ALTER p TYPE numeric(20,{scale}); UPDATE {it} SET p = {value}" for it in "ab"))
+
+    def compare(when):
+        eventually(when, lambda: read(node, "SELECT * FROM v"), (numbers(postgres.sql(text.format(""))), ""), seconds=90)
+
+    widen(4)
+    compare("the automatic widening")
+    # Iceberg can't change a scale, so this sink prevents the next one.
+    node.sql(f"CREATE SINK lake FROM v WITH (connector = 'iceberg', warehouse = '{DIR / 'joined'}', table = 'm.v', mode = 'upsert')")
+    widen(6)
+    wait("the warning", lambda: "v has left out records" in query(node, "SELECT * FROM v")[1])
+    node.sql("DROP SINK lake")
+    assert "widen the columns of shop.b too" in node.refusal("sql", "-e", "REBUILD shop.a")
+    node.sql("REBUILD shop.a CONFIRMED")
+    compare("REBUILD")
+
+
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_a_new_column_lacks_the_values_of_a_dropped_namesake(request, node, postgres, eventually, kind):
+    server = request.getfixturevalue(kind)
+    migrate(server, "CREATE TABLE t (id int PRIMARY KEY, n int, fax text); INSERT INTO t VALUES (1, 0, 'old'), (2, 0, 'old')")
+    postgres.sql("CREATE DATABASE copy")
+    node.sql(f"{source(server, kind)}; CREATE SINK copy FROM shop WITH (connector = 'postgres', url = '{postgres.url('copy')}')")
+    wait("the sink's table", lambda: postgres.sql("SELECT to_regclass('t')", "copy")[0][0])
+
+    def compare(columns):
+        text = f"SELECT {columns} FROM t ORDER BY id"
+        eventually(text, lambda: postgres.sql(text, "copy"), list(server.sql(text)), seconds=90)
+        eventually("the end of the repair", lambda: query(node, "SELECT id FROM shop.t")[1], "", seconds=90)
+
+    migrate(server, "ALTER TABLE t DROP COLUMN fax; UPDATE t SET n = 1 WHERE id = 1")
+    compare("id, n")
+    migrate(server, "ALTER TABLE t ADD COLUMN fax text; INSERT INTO t VALUES (3, 0, 'new')")
+    compare("id, n, fax")
+
+
+def test_a_comparison_says_where_it_needs_the_secret_of_a_sink(postgres, node):
+    node.run("produce", "orders", input='{"id": 1}')
+    node.sql(f"CREATE SINK copy FROM orders WITH (connector = 'postgres', url = '{without_password(postgres)}')")
+    wait("the sink's table", lambda: postgres.sql("SELECT to_regclass('copy')")[0][0])
+    (DIR / "secrets").unlink()
+    assert "this comparison runs on your machine" in node.refusal("reconcile", "copy")
+
+
+def test_a_lake_is_filled_again_after_a_scale_has_grown(postgres, node, eventually):
+    migrate(postgres, "; ".join(TABLES))
+    folder = DIR / "rescaled-lake"
+    create = f"CREATE SINK lake FROM shop WITH (connector = 'iceberg', warehouse = '{folder}', commit.interval.ms = 100)"
+    node.sql(f"{source(postgres)}; {create}")
+    eventually("the lake", lambda: node.refusal("reconcile", "lake"), "")
+    migrate(postgres, "ALTER TABLE orders ALTER price TYPE numeric(12,4); UPDATE orders SET price = 0.1234 WHERE id = 1")
+    wait("the dead letter", lambda: "connect-dlq.lake" in node.sql("SHOW JOBS"), 60)
+    assert "there is nothing to rebuild" in node.refusal("sql", "-e", "REBUILD shop.orders")
+
+    node.sql("DROP SINK lake")
+    catalog = lake.catalog(folder)
+    catalog.drop_table("shop.orders")
+    catalog.create_table("shop.orders", pyarrow.schema([("price", pyarrow.decimal128(12, 4))]))
+    node.sql(create)
+
+    def prices():
+        return sorted((row.get("id"), row["price"]) for row in catalog.load_table("shop.orders").scan().to_arrow().to_pylist())
+
+    eventually("the new table", prices, postgres.sql("SELECT id, price FROM orders ORDER BY id"), seconds=60)
+    eventually("the comparison", lambda: node.refusal("reconcile", "lake"), "")
+    node.run("redrive", "lake", "--dismiss", "--yes")
+    eventually("the end of the warning", lambda: "connect-dlq" in node.sql("SHOW JOBS"), False)
