@@ -102,9 +102,11 @@ fn direct_inputs(select: &Select) -> impl Iterator<Item = String> {
     let joined = select.from.iter().flat_map(|it| &it.joins);
     let first = select.from.iter().map(|it| &it.relation);
     (first.chain(joined.map(|it| &it.relation))).filter_map(|input| match input {
-        TableFactor::Table { name, .. } => name.0.last()?.as_ident().cloned().map(normal),
-        TableFactor::NestedJoin { .. } => Some(String::new()),
-        _ => None,
+        TableFactor::Table {
+            name, args: None, ..
+        } => name.0.last()?.as_ident().cloned().map(normal),
+        TableFactor::Derived { .. } => None,
+        _ => Some(String::new()),
     })
 }
 
