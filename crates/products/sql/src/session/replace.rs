@@ -87,25 +87,10 @@ impl Session {
         }
         check_undisturbed(&name.text, &all)?;
         let inferred = self.infer(inputs, &shown).await?;
-        let (new, mut others) = ((&statement, &*create.text), OtherInputs::default());
+        let new = (&*name.text, (&statement, &*create.text));
         let readers = Readers::after(&statement, old);
-        let mut steps = loop {
-            let plan = |all: &Catalog| {
-                others.plan((&name.text, new), &inferred.added_to(all.clone()), readers)
-            };
-            // Errors of the planner name tables and columns, so it first sees only what the user may.
-            if self.rights.caller().is_some() {
-                plan(&shown)?;
-            }
-            new_sources(&self.rights, &inferred, &mut all.clone())?;
-            let steps = self.authorized(&name.text, plan(&all)?)?;
-            if !self.find_outgrown(&mut others, &steps, &all).await? {
-                break steps;
-            }
-            for other in others.outgrown() {
-                check_owner(&self.rights, other, (&all, &shown))?;
-            }
-        };
+        let planned = self.steps(new, readers, (&all, &shown, &inferred));
+        let (mut steps, others) = planned.await?;
         if let Some(model) = model.filter(|it| !it.is_job()) {
             steps[0].new.follow(model);
         }
@@ -167,22 +152,38 @@ impl Session {
         Ok(())
     }
 
-    /// Makes the user the author of the steps, and checks that they could create what those create.
-    fn authorized(
-        &self,
-        name: &str,
-        (mut steps, after): (Vec<Step>, Catalog),
-    ) -> Result<Vec<Step>, SqlError> {
-        for step in &mut steps {
-            step.author = self.rights.caller().map(ToString::to_string);
-            if step.name == name {
-                step.new.owner.clone_from(&step.author);
-                check_new(&self.rights, (&step.name, &step.new), &after)?;
-            } else if step.new.is_job() {
-                check_job(&self.rights, (&step.name, &step.new), &after)?;
+    /// Plans the steps, and checks that the user could create what they create.
+    async fn steps(
+        &mut self,
+        new @ (name, _): (&str, (&Statement, &str)),
+        readers: Readers,
+        (all, shown, inferred): (&Catalog, &Catalog, &Inferred),
+    ) -> Result<(Vec<Step>, OtherInputs), SqlError> {
+        let mut others = OtherInputs::default();
+        loop {
+            let plan = |all: &Catalog| others.plan(new, &inferred.added_to(all.clone()), readers);
+            // Errors of the planner name tables and columns, so it first sees only what the user may.
+            if self.rights.caller().is_some() {
+                plan(shown)?;
+            }
+            new_sources(&self.rights, inferred, &mut all.clone())?;
+            let (mut steps, after) = plan(all)?;
+            for step in &mut steps {
+                step.author = self.rights.caller().map(ToString::to_string);
+                if step.name == name {
+                    step.new.owner.clone_from(&step.author);
+                    check_new(&self.rights, (&step.name, &step.new), &after)?;
+                } else if step.new.is_job() {
+                    check_job(&self.rights, (&step.name, &step.new), &after)?;
+                }
+            }
+            if !self.find_outgrown(&mut others, &steps, all).await? {
+                return Ok((steps, others));
+            }
+            for other in others.outgrown() {
+                check_owner(&self.rights, other, (all, shown))?;
             }
         }
-        Ok(steps)
     }
 
     /// What the user must agree to. Fails if they may not delete one of the topics.
