@@ -407,8 +407,16 @@ def test_two_joined_tables_widen_together(postgres, node, eventually):
     compare("REBUILD")
 
 
+NAMESAKES = {
+    "added": "ALTER TABLE t ADD COLUMN fax text",
+    # As the tools for online schema changes do it.
+    "swapped": "CREATE TABLE u (id int PRIMARY KEY, n int, fax text); INSERT INTO u (id, n) SELECT id, n FROM t; DROP TABLE t; ALTER TABLE u RENAME TO t",
+}
+
+
+@pytest.mark.parametrize("how", NAMESAKES)
 @pytest.mark.parametrize("kind", ["postgres", "mariadb"])
-def test_a_new_column_lacks_the_values_of_a_dropped_namesake(request, node, postgres, eventually, kind):
+def test_a_new_column_lacks_the_values_of_a_dropped_namesake(request, node, postgres, eventually, kind, how):
     server = request.getfixturevalue(kind)
     migrate(server, "CREATE TABLE t (id int PRIMARY KEY, n int, fax text); INSERT INTO t VALUES (1, 0, 'old'), (2, 0, 'old')")
     postgres.sql("CREATE DATABASE copy")
@@ -422,7 +430,7 @@ def test_a_new_column_lacks_the_values_of_a_dropped_namesake(request, node, post
 
     migrate(server, "ALTER TABLE t DROP COLUMN fax; UPDATE t SET n = 1 WHERE id = 1")
     compare("id, n")
-    migrate(server, "ALTER TABLE t ADD COLUMN fax text; INSERT INTO t VALUES (3, 0, 'new')")
+    migrate(server, f"{NAMESAKES[how]}; INSERT INTO t VALUES (3, 0, 'new')")
     compare("id, n, fax")
 
 

@@ -72,9 +72,12 @@ impl Comparison {
             let only = stages.route(only.as_str().into());
             drifts.retain(|(topic, _)| **topic == *only);
         }
+        // Other causes can hide a change of the columns, as a swap of two tables does. A needless repair is better than a wrong copy,
+        // but without automatic repairs, users would be shown differences that don't exist.
+        let may_be_altered = |cause| plan.repairs_drift() || TopicDrift::is_about_columns(cause);
         let altered = drifts
             .iter()
-            .filter(|(_, entry)| (entry.note.as_deref()).is_some_and(TopicDrift::is_about_columns));
+            .filter(|(_, entry)| entry.note.as_deref().is_some_and(may_be_altered));
         let altered = altered.map(|(topic, _)| topic.clone()).collect();
         let rights = caller.unwrap_or(&owner);
         let outcome = self.compare(&plan, rights, request, altered).await;

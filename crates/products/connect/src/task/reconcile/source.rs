@@ -31,7 +31,7 @@ pub(super) struct SourceEnds {
     routes: BTreeMap<Arc<str>, Arc<str>>,
     /// The same for the tables that aren't scanned. Their records may share a topic with those of the others.
     other_routes: BTreeMap<Arc<str>, Arc<str>>,
-    /// The topics whose tables have drifted by a change of their columns.
+    /// The topics whose tables have drifted, and may have other columns now.
     altered: Vec<Str>,
     starts_late: bool,
     offsets: Follower<Offsets>,
