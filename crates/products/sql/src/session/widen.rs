@@ -44,6 +44,7 @@ impl Session {
         let cluster = self.connected().await?.cluster.clone();
         // The statements of a replacement that has failed.
         let mut failed: Option<(BTreeSet<String>, SqlError)> = None;
+        let mut unstarted = None;
         loop {
             let all = self.connected().await?.definitions.catalog().await?;
             let old = all.get(name).and_then(|it| Some((it, it.schema.clone()?)));
@@ -55,6 +56,7 @@ impl Session {
             let Some((old, mut rows)) = old.filter(|(_, it)| is_narrow(it)) else {
                 return Ok(());
             };
+            let refusal = unstarted.take();
             if let Some(next) = &old.next {
                 let steps = all.replaced(&next.root.0).into_iter();
                 let tried = steps.map(|it| it.2.definition.statement.clone()).collect();
@@ -64,6 +66,10 @@ impl Session {
                     error => failed = error.map(|it| (tried, it)),
                 }
                 continue;
+            }
+            // This comes after the look at the catalog: while one job reads large topics, another may start the same replacement.
+            if let Some(error) = refusal.filter(|_| began.elapsed() > WIDENING_WAIT_MAX) {
+                return Err(error);
             }
             let started = match check_undisturbed(name, &all) {
                 Ok(()) => {
@@ -97,10 +103,9 @@ impl Session {
                 }
                 disturbed => disturbed,
             };
-            match started {
-                Err(error) if began.elapsed() > WIDENING_WAIT_MAX => return Err(error),
-                Err(_) => tokio::time::sleep(WIDENING_RETRY).await,
-                Ok(()) => {}
+            unstarted = started.err();
+            if unstarted.is_some() {
+                tokio::time::sleep(WIDENING_RETRY).await;
             }
         }
     }
