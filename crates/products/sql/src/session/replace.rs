@@ -224,7 +224,7 @@ impl Session {
             if let Some(owner) = (step.old.owner.as_ref())
                 .filter(|_| step.query.is_some() && step.old.owner != step.new.owner)
             {
-                effects.push(format!("take {name} from its owner {owner}: it then runs with your permissions, and no longer commits together with that user's views"));
+                effects.push(format!("take {name} from its owner {owner}: it then runs with your permissions and address, and no longer commits together with that owner's views"));
             }
             if step.keeps_state {
                 effects.push(format!("pause {name} until the switch: its new version continues with its state, because its input has lost records"));
