@@ -132,12 +132,15 @@ impl Readers {
 pub(crate) type Statements<'a> = BTreeMap<&'a str, (&'a Statement, &'a str)>;
 
 /// Returns the steps, and the catalog after them. Each root has a new statement, and those that depend on them may have one.
+///
+/// `readers` is for the first root. The others only become wider.
 pub(crate) fn plan(
     roots: &[&str],
     statements: &Statements<'_>,
     before: &Catalog,
     readers: Readers,
 ) -> Result<(Vec<Step>, Catalog), SqlError> {
+    let own = BTreeSet::from_iter(affected(&roots[..1], before).into_iter().map(|it| it.0));
     let affected = affected(roots, before);
     let mut after = before.without(|other| affected.iter().any(|(name, _)| *name == other));
     let mut steps: Vec<Step> = Vec::new();
@@ -156,6 +159,10 @@ pub(crate) fn plan(
             let topic = step.old.schema.as_ref().map(|it| &*it.topic);
             let is_new = step.query.is_some() && step.result() == step.renewed();
             is_new && old.reads.iter().any(|it| before.topic_of(it) == topic)
+        };
+        let readers = match own.contains(other) {
+            true => readers,
+            false => Readers::Continued,
         };
         let kept = (readers != Readers::Rebuilt && !steps.iter().any(starts_over))
             .then(|| continued((other, old), (before, &after), readers));

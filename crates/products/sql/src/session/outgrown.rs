@@ -142,7 +142,8 @@ pub(super) async fn cover(
     each_record(cluster, narrow, &mut look).await?;
     match found {
         Some(column) => Err(SqlError::new(format!(
-            "{column} has integers that a DOUBLE would round"
+            "{column} of {} has integers that a DOUBLE would round",
+            narrow.topic
         ))),
         None => Ok(()),
     }

@@ -348,9 +348,16 @@ pub(super) fn left_out(name: &str, catalog: &Catalog, report: &JobReport) -> Opt
             causes.iter().any(|cause| cause.starts_with(&quoted))
         })
     };
-    let mut inputs = job.reads.iter().filter(is_inferred);
-    let input = inputs.clone().find(has_column).or_else(|| inputs.next())?;
-    let (is_captured, input) = (catalog.database_of(input).is_some(), identifier(input));
+    // A cause names only the column, and several inputs may have it.
+    let mut inputs = Vec::from_iter(job.reads.iter().filter(is_inferred));
+    match inputs.iter().any(has_column) {
+        true => inputs.retain(has_column),
+        false => inputs.truncate(1),
+    }
+    inputs.sort();
+    inputs.dedup();
+    let is_captured = catalog.database_of(inputs.first()?).is_some();
+    let input = Vec::from_iter(inputs.iter().map(|it| identifier(it))).join(" or ");
     // Only a cause that begins with a column is about a value that doesn't fit it.
     let advice = match causes.iter().any(|it| it.starts_with('"')) {
         true if is_captured => format!("; to take the database's present types: REBUILD {input}"),
