@@ -14,6 +14,7 @@ from faults import Proxy
 from harness import DIR, wait
 from servers import Node
 from targets import PASSWORD, ClickHouse, Moto
+from test_sources import TABLES, migrate, source
 
 narrow_node = pytest.mark.parametrize("node", [functools.partial(Node, obeys_modes=True)], ids=["narrow"], indirect=True)
 
@@ -296,3 +297,28 @@ def test_clickhouse_deletes(node, house):
         wait("the delete", lambda offsets=offsets: node.offsets("t") != offsets)
         before.remove((key, 0))
         assert rows() == before
+
+
+def test_a_lake_is_filled_again_after_a_scale_has_grown(postgres, node, eventually):
+    migrate(postgres, "; ".join(TABLES))
+    folder = DIR / "rescaled-lake"
+    create = f"CREATE SINK lake FROM shop WITH (connector = 'iceberg', warehouse = '{folder}', commit.interval.ms = 100)"
+    node.sql(f"{source(postgres)}; {create}")
+    eventually("the lake", lambda: node.refusal("reconcile", "lake"), "")
+    migrate(postgres, "ALTER TABLE orders ALTER price TYPE numeric(12,4); UPDATE orders SET price = 0.1234 WHERE id = 1")
+    wait("the dead letter", lambda: "connect-dlq.lake" in node.sql("SHOW JOBS"), 60)
+    assert "there is nothing to rebuild" in node.refusal("sql", "-e", "REBUILD shop.orders")
+
+    node.sql("DROP SINK lake")
+    catalog = lake.catalog(folder)
+    catalog.drop_table("shop.orders")
+    catalog.create_table("shop.orders", pyarrow.schema([("price", pyarrow.decimal128(12, 4))]))
+    node.sql(create)
+
+    def prices():
+        return sorted((row.get("id"), row["price"]) for row in catalog.load_table("shop.orders").scan().to_arrow().to_pylist())
+
+    eventually("the new table", prices, postgres.sql("SELECT id, price FROM orders ORDER BY id"), seconds=60)
+    eventually("the comparison", lambda: node.refusal("reconcile", "lake"), "")
+    node.run("redrive", "lake", "--dismiss", "--yes")
+    eventually("the end of the warning", lambda: "connect-dlq" in node.sql("SHOW JOBS"), False)

@@ -5,9 +5,7 @@ import functools
 import re
 import sqlite3
 
-import lake
 import psycopg
-import pyarrow
 import pytest
 import requests
 from harness import DIR, wait
@@ -440,28 +438,3 @@ def test_a_comparison_says_where_it_needs_the_secret_of_a_sink(postgres, node):
     wait("the sink's table", lambda: postgres.sql("SELECT to_regclass('copy')")[0][0])
     (DIR / "secrets").unlink()
     assert "this comparison runs on your machine" in node.refusal("reconcile", "copy")
-
-
-def test_a_lake_is_filled_again_after_a_scale_has_grown(postgres, node, eventually):
-    migrate(postgres, "; ".join(TABLES))
-    folder = DIR / "rescaled-lake"
-    create = f"CREATE SINK lake FROM shop WITH (connector = 'iceberg', warehouse = '{folder}', commit.interval.ms = 100)"
-    node.sql(f"{source(postgres)}; {create}")
-    eventually("the lake", lambda: node.refusal("reconcile", "lake"), "")
-    migrate(postgres, "ALTER TABLE orders ALTER price TYPE numeric(12,4); UPDATE orders SET price = 0.1234 WHERE id = 1")
-    wait("the dead letter", lambda: "connect-dlq.lake" in node.sql("SHOW JOBS"), 60)
-    assert "there is nothing to rebuild" in node.refusal("sql", "-e", "REBUILD shop.orders")
-
-    node.sql("DROP SINK lake")
-    catalog = lake.catalog(folder)
-    catalog.drop_table("shop.orders")
-    catalog.create_table("shop.orders", pyarrow.schema([("price", pyarrow.decimal128(12, 4))]))
-    node.sql(create)
-
-    def prices():
-        return sorted((row.get("id"), row["price"]) for row in catalog.load_table("shop.orders").scan().to_arrow().to_pylist())
-
-    eventually("the new table", prices, postgres.sql("SELECT id, price FROM orders ORDER BY id"), seconds=60)
-    eventually("the comparison", lambda: node.refusal("reconcile", "lake"), "")
-    node.run("redrive", "lake", "--dismiss", "--yes")
-    eventually("the end of the warning", lambda: "connect-dlq" in node.sql("SHOW JOBS"), False)
