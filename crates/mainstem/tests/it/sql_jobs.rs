@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::connect::until;
-use crate::node::Node;
+use crate::node::{Node, signal};
 use crate::sql::{check, check_error, sql};
 
 /// Waits until `SHOW JOBS` contains a text.
@@ -194,6 +194,36 @@ fn a_late_report_of_another_worker_does_not_stay() {
     });
     worker.kill().unwrap();
     worker.wait().unwrap();
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_worker_that_has_missed_a_generation_reports_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut server = Node::server(dir.path(), "127.0.0.1:0");
+    server.arg("--no-sql-jobs");
+    let node = Node::spawn(server);
+    node.must("topic create e");
+    let start = |name| {
+        let worker = ["worker", "--name", name, "--with-parent"];
+        node.command(&worker).spawn().unwrap()
+    };
+    let mut first = start("first");
+    let view = "CREATE SOURCE e (id INT); CREATE MATERIALIZED VIEW v AS SELECT id FROM e";
+    check(&node, view, &[]);
+    until("the first generation", || {
+        let group = node.run("group describe mainstem-jobs").err;
+        group.contains("stable")
+    });
+    signal("STOP", first.id());
+    let mut second = start("second");
+    await_jobs(&node, "second");
+    signal("TERM", second.id());
+    second.wait().unwrap();
+    signal("CONT", first.id());
+    await_jobs(&node, "first");
+    first.kill().unwrap();
+    first.wait().unwrap();
 }
 
 #[test]

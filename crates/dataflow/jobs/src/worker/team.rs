@@ -43,6 +43,8 @@ pub struct TeamMember {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Team {
     pub me: String,
+    /// `None` until the worker has joined its group.
+    pub generation: Option<i32>,
     /// In an order that all workers agree on.
     pub workers: Vec<TeamMember>,
 }
@@ -52,6 +54,7 @@ impl Team {
     pub fn alone(worker: &TeamMember) -> Self {
         Self {
             me: worker.id.clone(),
+            generation: None,
             workers: vec![worker.clone()],
         }
     }
@@ -120,10 +123,19 @@ impl WorkerMembership {
                 event = self.membership.next() => event?,
                 Some(_) = visit => continue,
             };
-            if let GroupEvent::Assigned { assignment, .. } = event {
+            if let GroupEvent::Assigned {
+                assignment,
+                identity,
+                ..
+            } = event
+            {
                 let (me, workers) = (self.worker.id.clone(), decode(&assignment));
                 self.refresh(&workers);
-                return Ok(Team { me, workers });
+                return Ok(Team {
+                    me,
+                    generation: Some(identity.generation),
+                    workers,
+                });
             }
         }
     }

@@ -121,6 +121,7 @@ mod tests {
             });
         let team = Team {
             me: "a".to_owned(),
+            generation: None,
             workers: workers.to_vec(),
         };
         assert_eq!(

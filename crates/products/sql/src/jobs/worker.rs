@@ -305,8 +305,9 @@ impl Definitions for Following {
         mainstem_jobs::background::adapt_to_jobs(slots.current().count());
         let with_counters = self.counted.elapsed() >= COUNTERS;
         if self.team.as_ref() != team {
-            let has_others = |it: &Team| it.workers.len() > 1;
-            if self.team.iter().chain(team).any(has_others) {
+            // Even with the same workers, others may have had its jobs in a generation that this worker has missed.
+            let has_rejoined = self.team.as_ref().is_some_and(|it| it.generation.is_some());
+            if has_rejoined || team.is_some_and(|it| it.workers.len() > 1) {
                 self.handover_ends = Instant::now() + HANDOVER_MAX;
             }
             self.team = team.cloned();
