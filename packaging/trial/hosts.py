@@ -116,11 +116,13 @@ class Container:
         libraries = re.findall(r"(/\S+) \(0x", sh(f"ldd {BINARY} || true"))
         variables = shlex.join(f"{name}={value}" for name, value in {"PATH": "/usr/bin", **self.variables}.items())
         enter = f"env -i {variables} {shutil.which('chroot')} --userspec={self.user}:{self.group} {root}"
+        # Every container runtime provides these. The static binary reads random numbers from them, because it can't look up `getrandom`.
+        devices = ["/dev/null", "/dev/random", "/dev/urandom"]
         steps = [
             f"hostname {self.name}; mkdir -p {root}/proc; mount --bind {root} {root}; mount -t proc proc {root}/proc",
             bind(BINARY, root / "usr/bin/mainstem"),
             bind(NAMES, root / "etc/hosts"),
-            *(bind(path, root / path[1:]) for path in [*libraries, "/dev/null", "/dev/urandom"]),
+            *(bind(path, root / path[1:]) for path in libraries + devices),
             *(bind(it.source, root / it.target[1:], "ro" if it.is_read_only else "rw") for it in self.mounts),
             f"mount -o remount,bind,ro {root}",
             f"exec setpriv --no-new-privs {enter} mainstem {shlex.join(self.arguments)}",
