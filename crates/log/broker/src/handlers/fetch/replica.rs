@@ -16,7 +16,7 @@ use super::read::{Found, failed, turn};
 use super::response::{build, failure};
 use crate::guard::quota::CopyThrottle;
 use crate::handlers::context::{RequestContext, Staged};
-use crate::limits::{FETCH_BYTES_MAX, THROTTLED_FETCH_WAIT};
+use crate::limits::{FETCH_BYTES_MAX, LOG_START_FETCH_WAIT, THROTTLED_FETCH_WAIT};
 use crate::replica::fetch_sessions::{OpenSession, SessionError, Wanted};
 use crate::replica::partition::{Follower, FollowerPosition, ForDisk, Leadership};
 use crate::runtime::wakeups::FetchWait;
@@ -107,11 +107,17 @@ fn serve(cx: &RequestContext, follower: Follower, wanted: &Wanted) -> Result<Ent
 }
 
 impl Plan {
-    async fn respond(mut self, deadline: Instant) -> FetchResponse {
+    async fn respond(mut self, mut deadline: Instant) -> FetchResponse {
         loop {
             let (found, is_due) = self.read_all().await;
             if is_due || Instant::now() >= deadline {
                 return build(&self.cx, self.session.as_ref(), found);
+            }
+            let is_behind = |((wanted, _), found): (&(Wanted, _), &Found)| {
+                (0..found.data.log_start_offset).contains(&wanted.log_start)
+            };
+            if self.entries.iter().zip(&found).any(is_behind) {
+                deadline = deadline.min(Instant::now() + LOG_START_FETCH_WAIT);
             }
             drop(found);
             match &self.wait {
@@ -152,8 +158,7 @@ impl Plan {
             };
             let data = data.unwrap_or_else(|code| failed(wanted, code).data);
             bytes += data.records.as_ref().map_or(0, RecordBatches::len);
-            let has_deleted = (0..data.log_start_offset).contains(&wanted.log_start);
-            is_due |= has_deleted || data.error_code != 0 || matches!(entry, Entry::Diverging(_));
+            is_due |= data.error_code != 0 || matches!(entry, Entry::Diverging(_));
             found.push(Found {
                 topic: wanted.topic.clone(),
                 data,

@@ -14,10 +14,13 @@ use crate::runtime::wakeups::Woken;
 
 impl Partition {
     /// Waits until the whole log is safe, because the leader counts everything below the position as stored.
+    ///
+    /// The flag is true while no checkpoint has the log start. The caller then awaits [`Self::start_storable`], writes the checkpoints, and calls
+    /// [`Self::on_start_stored`]. Until then the leader hears an old log start, and may send consumers here for records that are gone.
     pub(crate) async fn position(
         self: &Arc<Self>,
         leader_epoch: i32,
-    ) -> Result<FollowerPosition, PartitionError> {
+    ) -> Result<(FollowerPosition, bool), PartitionError> {
         loop {
             let progress = self.progress.notified();
             let (position, enqueue) = self.with(|state| {
@@ -37,6 +40,7 @@ impl Partition {
                 // With `Durability::Disk`, each append is in the journal or has requested a flush.
                 let must_ask = state.is_new || self.durability == Durability::PageCache;
                 let must_ask = must_ask && position.is_none() && !state.queued;
+                let position = position.map(|it| (it, state.stored_start.is_some()));
                 Ok((position, must_ask && state.want_sync()))
             })?;
             if enqueue {
@@ -77,23 +81,22 @@ impl Partition {
         appended.inspect_err(|error| self.log_failure(error))
     }
 
-    /// Moves the log start towards the leader's. Returns true while no checkpoint has it. The caller then awaits [`Self::start_storable`],
-    /// writes the checkpoints, and calls [`Self::on_start_stored`].
+    /// Moves the log start towards the leader's.
     pub(crate) fn follow_log_start(
         self: &Arc<Self>,
         sent: &Fetch,
         leaders: i64,
-    ) -> Result<bool, PartitionError> {
-        let (has_moved, is_unstored) = self.with(|state| {
+    ) -> Result<(), PartitionError> {
+        let has_moved = self.with(|state| {
             let (before, start) = (state.local.log.log_start(), leaders.min(state.start_max()));
             let has_moved = state.local.follow_log_start(sent, start)?;
             state.stored_start = state.stored_start.or(has_moved.then_some(before));
-            Ok((has_moved, state.stored_start.is_some()))
+            Ok(has_moved)
         })?;
         if has_moved {
             self.sync_soon();
         }
-        Ok(is_unstored)
+        Ok(())
     }
 
     /// Notes that a checkpoint has this log start. The log start may have moved again meanwhile.

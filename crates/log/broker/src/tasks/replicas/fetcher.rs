@@ -98,11 +98,14 @@ impl Member {
         &self,
         moved: &mut Vec<Arc<Partition>>,
     ) -> Result<FollowerPosition, PartitionError> {
-        let position = self.partition.position(self.leader_epoch).await?;
+        let (mut position, mut is_unstored) = self.partition.position(self.leader_epoch).await?;
         let start = self.leaders_log_start;
-        if start > position.log_start && self.partition.follow_log_start(&position.fetch, start)? {
+        if start > position.log_start {
+            self.partition.follow_log_start(&position.fetch, start)?;
+            (position, is_unstored) = self.partition.position(self.leader_epoch).await?;
+        }
+        if is_unstored {
             moved.push(self.partition.clone());
-            return self.partition.position(self.leader_epoch).await;
         }
         Ok(position)
     }

@@ -2,18 +2,19 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use mainstem_broker::disk::{Disk, MemDisk};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::MetadataRequest;
 
-use super::faults::{Fault, restart_on, start_faulty};
-use super::replication::{TOPIC, await_equal_logs, await_isr, commit, produce_with};
+use super::faults::{Fault, Faults, restart_on, start_faulty};
+use super::replication::{TOPIC, await_equal_logs, await_isr, commit, fetch_request, produce_with};
 use super::{Nodes, until};
 use crate::hooked_disk::HookedDisk;
 use crate::metrics::get;
 use crate::power_failure::delete_records_request;
-use crate::wire::batch;
+use crate::wire::{Wire, batch};
 
 /// The disk of the active controller hangs, but its heartbeats go on.
 fn check_hanging(fault: Fault) {
@@ -147,6 +148,25 @@ fn a_slow_cut_holds_up_no_other_partition() {
     assert_eq!(await_equal_logs(&nodes).len(), 2);
 }
 
+fn connect_as_peer(nodes: &Nodes, id: i32) -> Wire {
+    let (uuid, cluster) = ("AAAAAAAAAAAAAAAAAAAABw", &nodes.node(id).report.cluster_id);
+    let card = format!(r#""incarnation":"{uuid}","directory":"{uuid}","cluster_id":"{cluster}""#);
+    let hello = format!(r#"{{"purpose":"broker","card":{{{card},"listed":[]}}}}"#);
+    let length = u32::try_from(4 + hello.len()).unwrap().to_be_bytes();
+    let mut wire = Wire::at(nodes.cluster_address(id));
+    wire.send(
+        &[
+            &length[..],
+            &10_000_i16.to_be_bytes(),
+            &[0, 0],
+            hello.as_bytes(),
+        ]
+        .concat(),
+    );
+    wire.frame().expect("a welcome");
+    wire
+}
+
 #[test]
 fn a_follower_goes_on_copying_while_it_stores_a_new_log_start() {
     let (nodes, faults) = start_faulty();
@@ -166,6 +186,61 @@ fn a_follower_goes_on_copying_while_it_stores_a_new_log_start() {
     commit(&nodes, &batch(b"beside the checkpoint"));
     assert_eq!(await_equal_logs(&nodes).len(), 2);
     assert_eq!(delete(100), ErrorCode::RequestTimedOut);
+    // An immediate response to the old log start would make the follower fetch in a busy loop.
+    let mut request = fetch_request(2);
+    (request.replica_id, request.max_wait_ms) = (2, 600_000);
+    request.topics[0].partitions[0].log_start_offset = 0;
+    request.topics[0].partitions[0].last_fetched_epoch = 0;
+    request.topics[0].partitions[0].current_leader_epoch = 0;
+    let (mut leader, began) = (connect_as_peer(&nodes, 1), Instant::now());
+    let response = leader.ask(12, &request);
+    assert_eq!(response.responses[0].partitions[0].log_start_offset, 1);
+    assert!(began.elapsed().as_millis() >= 10);
     drop(storing);
     assert_eq!(delete(10_000), ErrorCode::None);
+}
+
+/// Each replica applies retention by itself, so a follower's log start can pass the leader's.
+#[test]
+fn no_consumer_is_sent_to_a_follower_whose_retention_ran_during_a_checkpoint() {
+    let (mut nodes, faults) = (
+        Nodes::new(&[
+            "journal.bytes=0",
+            "log.roll.ms=1",
+            "log.retention.check.interval.ms=20",
+        ]),
+        Arc::<Faults>::default(),
+    );
+    let mut configs = Nodes::IDS.map(|id| nodes.config(id));
+    configs[1].disk = Some(Arc::new(HookedDisk(faults.clone())));
+    configs[1].properties.set("broker.rack=near").unwrap();
+    (configs[1].properties.set("log.retention.bytes=1000")).unwrap();
+    nodes.restart_with(configs.into());
+    nodes.create(TOPIC, &[&[1, 2]]);
+    commit(&nodes, &batch(b"to delete"));
+    commit(&nodes, &batch(b"to keep"));
+    let fetch = |id, offset| {
+        let mut request = fetch_request(offset);
+        (request.rack_id, request.max_wait_ms) = ("near".into(), 0);
+        let mut response = nodes.wire(id).ask(12, &request);
+        response.responses.remove(0).partitions.remove(0)
+    };
+    let storing = faults.inject("log-start-offset-checkpoint.tmp", Fault::SyncsHang);
+    let mut delete = delete_records_request(TOPIC, 1);
+    delete.timeout_ms = 100;
+    until("a hanging checkpoint", || {
+        nodes.wire(1).ask(2, &delete);
+        faults.is_hanging.load(Ordering::Acquire).then_some(())
+    });
+    until("the follower's retention", || {
+        commit(&nodes, &batch(&[0; 1000]));
+        (fetch(2, 1).error_code != 0).then_some(())
+    });
+    drop(storing);
+    delete.timeout_ms = 10_000;
+    let deleted = nodes.wire(1).ask(2, &delete);
+    assert_eq!(deleted.topics[0].partitions[0].error_code, 0);
+    until("records from the leader", || {
+        fetch(1, 1).records.filter(|it| !it.is_empty())
+    });
 }

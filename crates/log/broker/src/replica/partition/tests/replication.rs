@@ -85,7 +85,7 @@ impl Holder {
 
     fn position(&self) -> Option<FollowerPosition> {
         let epoch = self.partition.followed().expect("it follows").leader_epoch;
-        now(self.partition.position(epoch)).map(|it| it.expect("online"))
+        now(self.partition.position(epoch)).map(|it| it.expect("online").0)
     }
 
     /// One Fetch, without the sync. Returns the recovery points that a repair stored.
