@@ -95,6 +95,9 @@ def produce_kcat() -> None:
                 note("acked", partition, found[1], next(pending))
             elif "Delivery failed" in line:
                 note("failed", line.strip())
+            else:
+                # The load's log then says why a producer has ended.
+                print(line, end="", file=sys.stderr, flush=True)
 
     producers = [kcat("-P", "-vv", "-K:", "-t", TOPIC, "-p", str(it), "-X", "enable.idempotence=true") for it in range(PARTITIONS)]
     listeners = ThreadPoolExecutor(PARTITIONS).map(listen, range(PARTITIONS))
