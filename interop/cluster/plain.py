@@ -99,7 +99,9 @@ def produce_kcat() -> None:
                 # The load's log then says why a producer has ended.
                 print(line, end="", file=sys.stderr, flush=True)
 
-    producers = [kcat("-P", "-vv", "-K:", "-t", TOPIC, "-p", str(it), "-X", "enable.idempotence=true") for it in range(PARTITIONS)]
+    # Debian's librdkafka can't recover from a lost response while another request is in flight. See "A cluster" in ../README.md.
+    properties = ["-X", "enable.idempotence=true", "-X", "max.in.flight=1"]
+    producers = [kcat("-P", "-vv", "-K:", "-t", TOPIC, "-p", str(it), *properties) for it in range(PARTITIONS)]
     listeners = ThreadPoolExecutor(PARTITIONS).map(listen, range(PARTITIONS))
     for number in numbers():
         # kcat reads its input in blocks of 1 KiB, so a long key makes it send at once.
