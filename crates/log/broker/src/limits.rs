@@ -306,7 +306,8 @@ pub(crate) const LAG_COUNT_BYTES: usize = 256 << 10;
 pub(crate) const TAILS_MAX: usize = 10_000;
 /// How long a leader with a throttle parks a follower's Fetch.
 pub(crate) const THROTTLED_FETCH_WAIT: Duration = Duration::from_millis(100);
-/// How long a leader parks the Fetch of a follower whose log start is behind. It stays behind during a checkpoint, so 0 would cause a busy loop.
+/// How long a leader parks a follower's Fetch that reports an older log start than the leader's.
+/// A follower reports its old log start until its checkpoint ends. Without this wait, it would fetch in a busy loop.
 pub(crate) const LOG_START_FETCH_WAIT: Duration = Duration::from_millis(10);
 /// The pause before a member tries again to create or to write the audit topic.
 pub(crate) const AUDIT_RETRY: Duration = Duration::from_millis(200);
