@@ -34,11 +34,7 @@ class Node(Server, Clients):
         super().__init__("node", [MAINSTEM, "server", "--data-dir", port, *addresses, *options], port)
 
     def is_ready(self):
-        try:
-            return requests.get(f"{self.url}/readyz", timeout=120).ok
-        except requests.ConnectionError:
-            # A starting member of a cluster may also close a connection, at the moment when its full HTTP server takes over the socket.
-            return False
+        return super().is_ready() and requests.get(f"{self.url}/readyz", timeout=120).ok
 
     def values(self, topic):
         return [json.loads(record.value()) for record in self.read(topic)]

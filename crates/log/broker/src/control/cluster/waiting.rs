@@ -1,5 +1,7 @@
 //! Says what a starting member waits for: in the log, and at `/readyz`.
 
+use std::pin::pin;
+
 use axum::Router;
 use axum::http::StatusCode;
 use axum::http::header::CONNECTION;
@@ -17,11 +19,15 @@ pub(super) async fn tell(
     http: Option<(std::net::TcpListener, HttpAuthenticator)>,
 ) {
     let (logged, shown) = (what.clone(), what.clone());
+    let mut server = pin!(async { Some(serve(http?, shown).await) });
     tokio::select! {
-        () = log(logged) => {}
-        Some(_) = async { Some(serve(http?, shown).await) } => {}
+        biased;
         _ = what.wait_for(|_| false) => {}
+        () = log(logged) => {}
+        Some(_) = &mut server => {}
     }
+    // The server accepts nothing now. Dropping it would close the connections whose requests are still to come.
+    tokio::time::sleep(HTTP_TIMEOUT).await;
 }
 
 async fn log(what: watch::Receiver<String>) {
@@ -56,4 +62,41 @@ async fn serve(
         .with_gate(gate, Surface::Console)
         .serve(router)
         .await
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpStream;
+
+    use super::*;
+
+    async fn probe(mut stream: TcpStream) -> String {
+        let request = b"GET /readyz HTTP/1.1\r\nHost: node\r\n\r\n";
+        stream.write_all(request).await.unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        response
+    }
+
+    #[tokio::test]
+    async fn a_probe_that_connected_before_the_takeover_gets_a_response() {
+        let socket = crate::http::bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let address = socket.local_addr().unwrap();
+        let what = watch::Sender::new("a majority".to_owned());
+        let http = (socket.try_clone().unwrap(), HttpAuthenticator::default());
+        tokio::spawn(tell(what.subscribe(), Some(http)));
+        let connect = async || TcpStream::connect(address).await.unwrap();
+        let early = connect().await;
+        // Connections are accepted in order, so this response shows that the early one is accepted too.
+        let waiting = "not ready: waiting for a majority\n";
+        assert!(probe(connect().await).await.ends_with(waiting));
+
+        drop(what);
+        let socket = tokio::net::TcpListener::from_std(socket).unwrap();
+        let node = Router::new().fallback(async || ([(CONNECTION, "close")], "ready\n"));
+        tokio::spawn(LimitedListener::new(socket, 1, HTTP_TIMEOUT).serve(node));
+        assert!(probe(connect().await).await.ends_with("\nready\n"));
+        assert!(probe(early).await.ends_with(waiting));
+    }
 }
