@@ -103,6 +103,9 @@ class Check:
         wait("three nodes", self.out_of_sync)
         commands = {"java": [*JAVA, "-cp", options.class_path, HERE / "Load.java"], "librdkafka": [sys.executable, HERE / "librdkafka.py"]}
         commands |= {client: [sys.executable, HERE / "plain.py", client] for client in ("kafka-python", "aiokafka", "kcat")}
+        if options.apache_kafka:
+            # On Apache Kafka, Debian's librdkafka can't recover from a lost response while another request is in flight. See "A cluster" in ../README.md.
+            commands["kcat"].append("max.in.flight=1")
         commands |= options.built_loads
         self.topics = [topic for client in commands for topic in history.topics(client)]
         for topic in self.topics:
@@ -296,6 +299,7 @@ def main():
     parser.add_argument("--dir", type=Path, required=True)
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--cut-logs", action="store_true")
+    parser.add_argument("--apache-kafka", action="store_true")
     parser.add_argument("addresses", nargs=len(NODES))
     check = Check(parser.parse_args())
     check.attempt(check.run)

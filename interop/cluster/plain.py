@@ -1,4 +1,7 @@
-"""The plain loads from kafka-python, aiokafka and kcat. history.py describes what they print. Usage: plain.py CLIENT BOOTSTRAP"""
+"""The plain loads from kafka-python, aiokafka and kcat. history.py describes what they print. Usage: plain.py CLIENT [PROPERTY...] BOOTSTRAP
+
+The properties are for kcat's producers.
+"""
 import asyncio
 import itertools
 import re
@@ -15,7 +18,7 @@ import kafka
 from history import PARTITIONS
 from load import draining, note, run
 
-CLIENT, BOOTSTRAP = sys.argv[1:]
+CLIENT, *PROPERTIES, BOOTSTRAP = sys.argv[1:]
 TOPIC, GROUP, PACE = f"{CLIENT}-plain", f"{CLIENT}-readers", 0.02
 PRODUCER: dict[str, Any] = {"bootstrap_servers": BOOTSTRAP, "enable_idempotence": True, "acks": "all"}
 MEMBER: dict[str, Any] = {"bootstrap_servers": BOOTSTRAP, "group_id": GROUP, "auto_offset_reset": "earliest", "session_timeout_ms": 10_000}
@@ -99,8 +102,7 @@ def produce_kcat() -> None:
                 # The load's log then says why a producer has ended.
                 print(line, end="", file=sys.stderr, flush=True)
 
-    # Debian's librdkafka can't recover from a lost response while another request is in flight. See "A cluster" in ../README.md.
-    properties = ["-X", "enable.idempotence=true", "-X", "max.in.flight=1"]
+    properties = [f"-X{it}" for it in ["enable.idempotence=true", *PROPERTIES]]
     producers = [kcat("-P", "-vv", "-K:", "-t", TOPIC, "-p", str(it), *properties) for it in range(PARTITIONS)]
     listeners = ThreadPoolExecutor(PARTITIONS).map(listen, range(PARTITIONS))
     for number in numbers():

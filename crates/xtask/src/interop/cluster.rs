@@ -71,6 +71,7 @@ fn check(which: Which, dir: &Path, options: &Options) -> Result<()> {
     script.arg("--dir").arg(dir);
     script.args(["--rounds", &options.rounds.to_string()]);
     script.args(options.cut_logs.then_some("--cut-logs"));
+    script.args((which != Which::Mainstem).then_some("--apache-kafka"));
     let mut settings = Settings::of(options.profile);
     settings.binary.clone_from(&options.built);
     settings.features = &[];
