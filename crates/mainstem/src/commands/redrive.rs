@@ -59,10 +59,12 @@ pub(crate) async fn run(global: &Global, options: &RedriveOptions) -> Result<(),
             true => {
                 format!("mark {letters} of {noun} {name} as resolved, without a retry")
             }
-            false => format!(
-                "append {letters} of {noun} {name} to the original topics{}",
-                others(&subjects, owner)
-            ),
+            false => {
+                warn_of_other_readers(&subjects, owner);
+                format!(
+                    "append {letters} of {noun} {name} to the original topics, where all consumers get them again"
+                )
+            }
         };
         confirm(global, &step).await?;
         let done = apply(global, &subjects, (owner, topic), options.dismiss).await?;
@@ -124,8 +126,8 @@ fn check_counted(subjects: &Subjects) -> Result<(), Failure> {
     ))
 }
 
-/// A reader that replaces rows may get an old record after a newer one. Only the owner is safe from that.
-fn others(subjects: &Subjects, owner: DeadLetterOwner<'_>) -> String {
+/// Other readers may have processed the records already, or newer ones. Only the owner is safe from both.
+fn warn_of_other_readers(subjects: &Subjects, owner: DeadLetterOwner<'_>) {
     let (name, edges) = (owner.parts().1, flow::edges(&subjects.snapshot));
     let is_input = |node: &FlowNode| match owner {
         DeadLetterOwner::Contract(topic) => node.name == topic,
@@ -140,11 +142,11 @@ fn others(subjects: &Subjects, owner: DeadLetterOwner<'_>) -> String {
     for name in reads.map(|it| it.to.name.as_str()) {
         names.extend((!names.contains(&name)).then_some(name));
     }
-    match names.join(", ") {
-        names if names.is_empty() => ", where all consumers get them again".to_owned(),
-        names => {
-            format!(". Other readers get them too, and may overwrite newer rows with them: {names}")
-        }
+    if !names.is_empty() {
+        warn(&format!(
+            "other readers get the records too, and may count them twice or overwrite newer rows with them: {}",
+            names.join(", ")
+        ));
     }
 }
 
