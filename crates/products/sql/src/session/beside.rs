@@ -401,12 +401,14 @@ pub(super) async fn losses(
         let expired: i64 = starts.values().sum();
         if is_replaced || expired > 0 {
             let ends = cluster.offsets(&places, OffsetSpec::Latest).await?;
+            let mut total: i64 = ends.values().sum();
+            for (place, end) in &ends {
+                let start = starts.get(place).copied().unwrap_or(*end);
+                total -= cluster.sealed(place, start..*end).await;
+            }
             let amount = match is_replaced {
                 true => "it was deleted and created again".to_owned(),
-                false => format!(
-                    "the first {expired} of its {} offsets",
-                    ends.values().sum::<i64>()
-                ),
+                false => format!("the first {expired} of its {total} offsets"),
             };
             losses.push(format!(
                 "lose what {name} got from records that topic {topic} no longer has: {amount}"
