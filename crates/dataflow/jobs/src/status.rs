@@ -215,8 +215,8 @@ impl JobStatus {
         lock(&self.reconciled).clone()
     }
 
-    pub(crate) fn set_reconciled(&self, outcome: ReconcileOutcome) {
-        *lock(&self.reconciled) = Some(outcome);
+    pub(crate) fn set_reconciled(&self, outcome: Option<ReconcileOutcome>) {
+        *lock(&self.reconciled) = outcome;
     }
 
     /// Why the job ended, if it failed.

@@ -1,5 +1,6 @@
 //! `mainstem reconcile --repair` and `--undo` on SQLite. `interop/connect/test_repair.py` covers PostgreSQL and MariaDB.
 
+use mainstem_access::own_names::DEFINITIONS_TOPIC;
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;
 use serde_json::Value;
@@ -276,4 +277,38 @@ fn an_undo_restores_whole_rows_unless_they_have_changed() {
     );
     let undone = shop.check(&undo, 1, "1,7, 2,0,it's 3,3, 4,7, 5,5,0.30000000000000004");
     assert_eq!([&undone["restored"], &undone["kept"]], [2, 2]);
+}
+
+#[test]
+fn a_sink_reports_the_rows_that_lack_a_late_column_until_they_are_repaired() {
+    let shop = Shop::new("");
+    shop.send("items", "1={'id':1,'a':2,'b':3}");
+    shop.sql_sink();
+    let has_late_columns = || {
+        let definitions = shop
+            .node
+            .must(&format!("consume {DEFINITIONS_TOPIC} --until-end"))
+            .out;
+        let last = definitions.lines().rfind(|it| it.contains("CREATE SINK"));
+        last.unwrap().contains("late_columns")
+    };
+    let sql = |script: &str| {
+        let done = shop.node.run_with(&["sql", "--wait"], script);
+        assert_eq!(done.code, Some(0), "{done:?}");
+        done.err
+    };
+    sql("SELECT * FROM items");
+    let said = sql("ALTER TABLE items ADD COLUMN b BIGINT");
+    assert!(said.contains(r#"NULL in the new column "b""#), "{said}");
+    until("the difference", || {
+        shop.node.run("status").out.contains("1 difference as of")
+    });
+    assert!(has_late_columns());
+    shop.check("s --repair", 0, "1,2,3");
+    // No record has this column, so the comparison after the start finds no difference.
+    sql("ALTER TABLE items ADD COLUMN c BIGINT");
+    until("the end of the comparisons", || !has_late_columns());
+    until("a healthy status", || {
+        shop.node.run("status").code == Some(0)
+    });
 }

@@ -79,6 +79,8 @@ fn a_replacement_rebuilds_its_readers() {
     let copy = rusqlite::Connection::open(dir.path().join("live.db")).unwrap();
     let rows = copy.query_row("SELECT group_concat(k || n) FROM s", [], |row| row.get(0));
     assert_eq!(rows, Ok("c30".to_owned()));
+    let sum = copy.query_row("SELECT sum(id + n) FROM report", [], |row| row.get(0));
+    assert_eq!(sum, Ok(6_000_000_016_i64));
 }
 
 #[test]

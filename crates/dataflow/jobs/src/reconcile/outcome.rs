@@ -85,6 +85,15 @@ impl ReconcileOutcome {
         }
     }
 
+    /// Unlike the verdict `Equal`, this allows rows that couldn't be compared, if others could.
+    pub fn has_compared_without_difference(&self) -> bool {
+        match self.verdict {
+            ReconcileVerdict::Equal => true,
+            ReconcileVerdict::Unknown => self.equal > 0,
+            ReconcileVerdict::Different => false,
+        }
+    }
+
     /// Passes the texts that may quote a configuration through `hide`.
     #[must_use]
     pub fn hiding(mut self, hide: &dyn Fn(&str) -> String) -> Self {

@@ -111,7 +111,7 @@ fn schedule(task: &Task, comparison: Comparison) {
         };
         recheck::schedule(
             &task.id.connector,
-            Duration::from_millis(millis),
+            Some(Duration::from_millis(millis)),
             &task.status,
             Box::new(compare),
         );

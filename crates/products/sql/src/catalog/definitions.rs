@@ -119,6 +119,9 @@ pub(crate) struct Definition {
     /// For a sink: the types that columns had before a replacement made them wider. Its table may still have them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) narrower: Vec<(String, ColumnType)>,
+    /// For a sink: the columns that it got after it had copied rows. It compares its table at each start, until that has no difference.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) late_columns: Vec<String>,
     /// For a source that was created as a table without a key: the id of its topic, which `DROP TABLE` deletes.
     /// During a `DROP` with `DELETE TOPIC`, any source or table has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -220,6 +223,7 @@ impl Definition {
             is_switched: false,
             stores_sources: false,
             narrower: Vec::new(),
+            late_columns: Vec::new(),
             own_topic: None,
             is_on_flink: false,
             functions: BTreeMap::new(),

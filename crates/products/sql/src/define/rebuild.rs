@@ -186,6 +186,10 @@ pub(crate) fn plan(
             ObjectKind::Sink => emptied(&mut new, (before, &after), &steps).map_err(blocked)?,
             _ => None,
         };
+        if old.kind == ObjectKind::Sink && readers != Readers::Extended {
+            let late = late_columns(old, (before, &after), &steps);
+            new.late_columns.extend(late);
+        }
         after.append(other.to_owned(), new.clone());
         steps.push(Step {
             name: other.to_owned(),
@@ -312,6 +316,29 @@ pub(super) fn has_same_columns(old: &QueryInput, new: &QueryInput) -> bool {
     read.eq(new.columns.iter().map(|at| now.fields().get(*at)))
 }
 
+/// The rows that a sink reads.
+fn input<'a>(sink: &Definition, catalog: &'a Catalog) -> Option<&'a TopicSchema> {
+    catalog.get(sink.reads.first()?)?.schema.as_ref()
+}
+
+/// The columns that a sink gains without reading its earlier records again. A rebuilt view writes the rows that differ, so its sink has none.
+fn late_columns(
+    sink: &Definition,
+    (before, after): (&Catalog, &Catalog),
+    steps: &[Step],
+) -> Vec<String> {
+    let mut built = steps.iter().filter_map(|it| it.query.as_ref());
+    let (old, new) = match input(sink, before).zip(input(sink, after)) {
+        Some((old, new)) if old.topic == new.topic => (old, new),
+        _ => return Vec::new(),
+    };
+    if built.any(|it| it.result.topic == new.topic) {
+        return Vec::new();
+    }
+    let names = new.columns.iter().map(|it| it.name.clone());
+    Vec::from_iter(names.filter(|name| old.columns.iter().all(|it| it.name != *name)))
+}
+
 /// The table that a sink must empty, because its topic starts over. Also notes the columns that become wider.
 fn emptied(
     sink: &mut Definition,
@@ -319,11 +346,15 @@ fn emptied(
     steps: &[Step],
 ) -> Result<Option<String>, SqlError> {
     let job = stored_sink(sink, after)?;
-    let rows = |catalog: &Catalog| catalog.get(sink.reads.first()?)?.schema.clone();
-    let Some((old, new)) = rows(before)
-        .zip(rows(after))
-        .filter(|(old, new)| old.has_room_for(new))
-    else {
+    let is_refilled = |old: &TopicSchema, new: &TopicSchema| {
+        old.topic != new.topic || steps.iter().any(|it| it.renewed() == Some(&new.topic))
+    };
+    let fits = |(old, new): &(&TopicSchema, &TopicSchema)| match is_refilled(old, new) {
+        // No row with an old key stays, and every database can make an INT key a BIGINT.
+        true => with_wider_integers(old, new).has_room_for(new),
+        false => old.has_room_for(new),
+    };
+    let Some((old, new)) = input(sink, before).zip(input(sink, after)).filter(fits) else {
         return Err(SqlError::new(
             "its table has another key or other column types",
         ));
@@ -333,7 +364,7 @@ fn emptied(
             name, column_type, ..
         },
         wider,
-    ) in old.changed_types(&new)
+    ) in old.changed_types(new)
     {
         if !job.can_widen(column_type, wider) {
             let message =
@@ -342,7 +373,7 @@ fn emptied(
         }
         sink.narrower.push((name.clone(), column_type.clone()));
     }
-    if old.topic == new.topic && steps.iter().all(|step| step.renewed() != Some(&new.topic)) {
+    if !is_refilled(old, new) {
         return Ok(None);
     }
     match job.destination() {
@@ -355,4 +386,16 @@ fn emptied(
             "its target has the old rows, and only a table in a SQL database can be refilled",
         )),
     }
+}
+
+/// The `old` rows, with BIGINT for each INT column that has it in `new`.
+fn with_wider_integers(old: &TopicSchema, new: &TopicSchema) -> TopicSchema {
+    let mut rows = old.clone();
+    for column in &mut rows.columns {
+        let is_big = |it: &Column| it.name == column.name && it.column_type == ColumnType::BigInt;
+        if column.column_type == ColumnType::Int && new.columns.iter().any(is_big) {
+            column.column_type = ColumnType::BigInt;
+        }
+    }
+    rows
 }

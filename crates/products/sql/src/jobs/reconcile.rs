@@ -20,12 +20,13 @@ use mainstem_jobs::redrive::{
 use mainstem_plugin::Error;
 use mainstem_registry::Registry;
 use mainstem_security::Files;
+use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::ObjectKind;
 
 use super::stored_sink::stored_sink;
 use super::subject::Subject;
 use super::view::View;
-use crate::catalog::definitions::{Catalog, Definition};
+use crate::catalog::definitions::{Catalog, Definition, Definitions};
 use crate::query;
 
 /// Parts of a query whose results may depend on the order of its rows.
@@ -65,8 +66,8 @@ pub(crate) struct Comparison {
 }
 
 impl Comparison {
-    /// Repeats the comparison while the job runs, if its options ask for that.
-    pub(crate) fn schedule(self, status: &Arc<JobStatus>) {
+    /// Repeats the comparison while the job runs, if its options ask for that. `late` is the run of a sink with late columns.
+    pub(crate) fn schedule(self, status: &Arc<JobStatus>, late: Option<(u64, u64)>) {
         let pause: Option<Duration> = match &self.subject {
             Subject::View(view) => view.reconcile,
             Subject::Sink(sink) => sink.reconcile,
@@ -74,11 +75,31 @@ impl Comparison {
         let name = self.name.clone();
         let compare = move || {
             let comparison = self.clone();
-            Box::pin(async move { comparison.run(&ReconcileRequest::default()).await }) as _
+            Box::pin(async move {
+                let outcome = comparison.run(&ReconcileRequest::default()).await;
+                if let Some(run) = late.filter(|_| outcome.has_compared_without_difference()) {
+                    // After a failure, the sink only compares again at its next start.
+                    let _ = Box::pin(comparison.forget_late_columns(run)).await;
+                }
+                outcome
+            }) as _
         };
-        if let Some(pause) = pause {
+        if pause.is_some() || late.is_some() {
             mainstem_jobs::recheck::schedule(&name, pause, status, Box::new(compare));
         }
+    }
+
+    async fn forget_late_columns(&self, run: (u64, u64)) -> Result<(), SqlError> {
+        let decide = async |catalog: &Catalog| {
+            let sink = catalog.get(&self.name).filter(|it| it.run() == run);
+            let sink = sink.filter(|it| !it.late_columns.is_empty()).cloned();
+            Ok(Vec::from_iter(sink.map(|mut sink| {
+                sink.late_columns.clear();
+                (self.name.clone(), Some(sink))
+            })))
+        };
+        let cluster = Cluster::connect(self.cluster.clone()).await?;
+        Definitions::new(cluster).change(decide).await
     }
 
     pub(crate) async fn run(&self, request: &ReconcileRequest) -> ReconcileOutcome {

@@ -269,6 +269,7 @@ impl Session {
                 is_held: false,
                 is_paused: false,
                 restarts: found.restarts + 1,
+                late_columns: Vec::new(),
                 next: found.next.map(|mut next| {
                     next.definition.restarts += 1;
                     next

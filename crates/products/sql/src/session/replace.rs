@@ -109,11 +109,16 @@ impl Session {
             return Err(ask_consent(&what, &effects, &create.text));
         }
         let initiator = Initiator::Statement(consent.unwrap_or(ReplaceConsent::Confirmed));
+        let late = Vec::from_iter(steps.iter().filter_map(|step| {
+            let column = step.new.late_columns.get(step.old.late_columns.len())?;
+            Some(late_column_warning(&step.name, column))
+        }));
         let done = self.rebuild(&name.text, steps, (&all, &inferred), initiator);
         let done = done.await?;
         let gaps = gaps.iter().map(|it| format!("the statement had to {it}"));
         self.warnings
             .extend(inferred.warnings.into_iter().chain(hiding).chain(gaps));
+        self.warnings.extend(late);
         self.warn_of(&statement).await?;
         Ok(Some(StatementResult::Done(done)))
     }
@@ -323,6 +328,13 @@ impl Session {
         }
         Ok(lines.join("\n"))
     }
+}
+
+/// For a sink that gains a column, and doesn't copy its earlier records again.
+pub(super) fn late_column_warning(sink: &str, column: &str) -> String {
+    format!(
+        "the rows that {sink} has already copied have NULL in the new column {column:?}; to find those that should have a value: mainstem reconcile {sink}, and in a SQL database --repair fills them"
+    )
 }
 
 /// Fails if a sink would empty its table for a topic that doesn't exist.

@@ -406,7 +406,7 @@ fn spawn(
     let started = match subject {
         Subject::View(view) => launch.start(name, move |status| async move {
             limit(&status);
-            comparison.schedule(&status);
+            comparison.schedule(&status, None);
             let start = |outgrowth| {
                 let (reach, own) = ((files.clone(), owner.clone()), (status.clone(), outgrowth));
                 view.clone().run(shared.clone(), reach, own).boxed_local()
@@ -419,8 +419,9 @@ fn spawn(
             }
             let mut secrets = sink.secrets().into_iter();
             secrets.try_for_each(|secret| check_secret(&files, &secret))?;
+            let late = (!definition.late_columns.is_empty()).then(|| definition.run());
             launch.start(name, move |status| async move {
-                comparison.schedule(&status);
+                comparison.schedule(&status, late);
                 let start = |outgrowth| {
                     let mut sink = sink.clone();
                     sink.outgrowth = outgrowth;

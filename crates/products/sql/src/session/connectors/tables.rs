@@ -18,6 +18,7 @@ use crate::define::proposal::{for_description, for_rows};
 use crate::jobs::report::JobState;
 use crate::session::Session;
 use crate::session::column_warnings::{Cause, Difference};
+use crate::session::replace::late_column_warning;
 
 /// The tables that `CREATE SOURCE` names.
 const LISTED_TABLES: usize = 5;
@@ -234,9 +235,7 @@ impl Session {
                     .get(sink)
                     .is_some_and(|it| it.kind == ObjectKind::Sink)
                 {
-                    self.warnings.push(format!(
-                        "{sink} gets the new column {first:?} only with the next change of each row; to fill it now: mainstem reconcile {sink} --repair"
-                    ));
+                    self.warnings.push(late_column_warning(sink, &first));
                 }
             }
         }
