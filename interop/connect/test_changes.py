@@ -207,3 +207,15 @@ def test_a_sink_can_create_timestamptz_columns(node, postgres, eventually):
     node.sql("CREATE TABLE t (id INT PRIMARY KEY, at TIMESTAMP); INSERT INTO t VALUES (1, '1970-01-01 00:00:01.5')")
     node.run("sql", "--wait", "-e", f"CREATE SINK zoned FROM t WITH (connector = 'postgres', url = '{postgres.url()}', timestamp.type = 'timestamptz')")
     eventually("the row", lambda: postgres.sql("SELECT pg_typeof(at)::text, extract(epoch FROM at)::float8 FROM zoned"), [("timestamp with time zone", 1.5)])
+
+
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_a_rebuild_widens_the_key_of_a_report(request, node, eventually, kind):
+    server = request.getfixturevalue(kind)
+    node.run("sql", "--wait", "-e", f"""CREATE SOURCE pay (id INT, n INT); INSERT INTO pay VALUES (1, 10);
+        CREATE MATERIALIZED VIEW paid AS SELECT id, max(n) AS n FROM pay GROUP BY id;
+        CREATE SINK report FROM paid WITH (connector = '{kind}', url = '{server.url()}')""")
+    node.produce("pay", [(None, b'{"id": 6000000000, "n": 5}')])
+    assert "refill the sink report" in node.refusal("sql", "-e", "CREATE OR REPLACE SOURCE pay (id BIGINT, n INT)")
+    node.sql("CREATE OR REPLACE FORCE SOURCE pay (id BIGINT, n INT)")
+    eventually("the wide key", lambda: list(server.sql("SELECT id, n FROM report ORDER BY id")), [(1, 10), (6_000_000_000, 5)])
