@@ -415,9 +415,7 @@ async fn redrive(global: &Global, api: &ConnectClient, name: &str) -> Result<(),
     api.ask(Method::GET, name, "config").await?;
     confirm(
         global,
-        &format!(
-            "append the DLQ records of {name} to the original topics, where all consumers get them again"
-        ),
+        &format!("send the DLQ records of {name} again to all consumers of the original topics"),
     )
     .await?;
     let done = api.ask(Method::POST, name, "redrive").await?;

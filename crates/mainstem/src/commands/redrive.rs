@@ -62,7 +62,7 @@ pub(crate) async fn run(global: &Global, options: &RedriveOptions) -> Result<(),
             false => {
                 warn_of_other_readers(&subjects, owner);
                 format!(
-                    "append {letters} of {noun} {name} to the original topics, where all consumers get them again"
+                    "send {letters} of {noun} {name} again to all consumers of the original topics"
                 )
             }
         };
