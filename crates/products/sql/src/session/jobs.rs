@@ -255,29 +255,8 @@ impl Session {
             }
             None => return Err(missing(name, &catalog)),
         }
-        self.change(&name.text, |found| match control {
-            Control::Pause => Definition {
-                is_paused: true,
-                ..found
-            },
-            Control::Resume => Definition {
-                is_held: false,
-                is_paused: false,
-                ..found
-            },
-            Control::Restart => Definition {
-                is_held: false,
-                is_paused: false,
-                restarts: found.restarts + 1,
-                late_columns: Vec::new(),
-                next: found.next.map(|mut next| {
-                    next.definition.restarts += 1;
-                    next
-                }),
-                ..found
-            },
-        })
-        .await?;
+        self.change(&name.text, |found| controlled(found, control))
+            .await?;
         let (what, done, state) = match control {
             Control::Pause => ("sql.pause", "paused", JobState::Paused),
             Control::Resume => ("sql.resume", "resumed", JobState::Running),
@@ -316,5 +295,31 @@ impl Session {
         }
         let hint = "it does so as soon as there is one: SHOW JOBS";
         Err(SqlError::new(format!("no worker has {done} {} yet", name.text)).hint(hint))
+    }
+}
+
+/// A job's definition after `PAUSE`, `RESUME` or `RESTART`.
+fn controlled(found: Definition, control: Control) -> Definition {
+    match control {
+        Control::Pause => Definition {
+            is_paused: true,
+            ..found
+        },
+        Control::Resume => Definition {
+            is_held: false,
+            is_paused: false,
+            ..found
+        },
+        Control::Restart => Definition {
+            is_held: false,
+            is_paused: false,
+            restarts: found.restarts + 1,
+            late_columns: Vec::new(),
+            next: found.next.map(|mut next| {
+                next.definition.restarts += 1;
+                next
+            }),
+            ..found
+        },
     }
 }

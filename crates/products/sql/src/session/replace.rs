@@ -109,10 +109,7 @@ impl Session {
             return Err(ask_consent(&what, &effects, &create.text));
         }
         let initiator = Initiator::Statement(consent.unwrap_or(ReplaceConsent::Confirmed));
-        let late = Vec::from_iter(steps.iter().filter_map(|step| {
-            let column = step.new.late_columns.get(step.old.late_columns.len())?;
-            Some(late_column_warning(&step.name, column))
-        }));
+        let late = Vec::from_iter(steps.iter().filter_map(gained_column_warning));
         let done = self.rebuild(&name.text, steps, (&all, &inferred), initiator);
         let done = done.await?;
         let gaps = gaps.iter().map(|it| format!("the statement had to {it}"));
@@ -335,6 +332,11 @@ pub(super) fn late_column_warning(sink: &str, column: &str) -> String {
     format!(
         "the rows that {sink} has already copied have NULL in the new column {column:?}; to find those that should have a value: mainstem reconcile {sink}, and in a SQL database --repair fills them"
     )
+}
+
+fn gained_column_warning(step: &Step) -> Option<String> {
+    let column = step.new.late_columns.get(step.old.late_columns.len())?;
+    Some(late_column_warning(&step.name, column))
 }
 
 /// Fails if a sink would empty its table for a topic that doesn't exist.
