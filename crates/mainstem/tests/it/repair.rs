@@ -308,7 +308,9 @@ fn a_sink_reports_the_rows_that_lack_a_late_column_until_they_are_repaired() {
     // No record has this column, so the comparison after the start finds no difference.
     sql("ALTER TABLE items ADD COLUMN c BIGINT");
     until("the end of the comparisons", || !has_late_columns());
-    until("a healthy status", || {
-        shop.node.run("status").code == Some(0)
+    // An alert that has fired ends minutes later, so this looks only at the sink's line.
+    until("a sink without differences", || {
+        let status = shop.node.run("status").out;
+        status.contains("sink\ts\trunning") && !status.contains("difference as of")
     });
 }
