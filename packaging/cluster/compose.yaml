@@ -2,7 +2,7 @@
 name: mainstem
 
 x-node: &node
-  image: mainstem:0.5.0
+  image: mainstem:0.6.0
   # The image comes from `docker load`. One with this name in a public registry isn't ours.
   pull_policy: never
   environment:

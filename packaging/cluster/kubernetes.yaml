@@ -71,7 +71,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: mainstem }
       containers:
         - name: mainstem
-          image: registry.example/mainstem:0.5.0
+          image: registry.example/mainstem:0.6.0
           args:
             - server
             - --secure

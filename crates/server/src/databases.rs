@@ -11,7 +11,6 @@ use mainstem_jobs::worker::Lost;
 use mainstem_sql::{
     ConnectorWatch, DEFINITIONS, DeclaredConnector, JobReport, JobState, TopicWatch, WorkerOptions,
 };
-use mainstem_stdx::OrderedMap;
 
 use crate::limits::{DATABASES_LOOK, TABLES_CHECK};
 
@@ -46,7 +45,7 @@ impl Databases {
         let mut watch = ConnectorWatch::open(self.cluster.clone()).await?;
         let mut stored = None;
         // For each connector: the bad records of its task, and the unresolved DLQ recordsed then.
-        let mut letters = OrderedMap::<String, (u64, u64)>::default();
+        let mut letters = BTreeMap::<String, (u64, u64)>::default();
         loop {
             let (offset, declared) = watch.declared()?;
             let connectors = declared.iter().map(|it| (it.name.clone(), connector(it)));

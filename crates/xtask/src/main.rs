@@ -9,6 +9,7 @@
 )]
 
 mod bench;
+mod budget;
 mod codegen;
 mod connect;
 mod console;
@@ -19,7 +20,6 @@ mod interop;
 mod judges;
 mod package;
 mod tidy;
-mod weight;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -35,8 +35,8 @@ enum Task {
     Codegen(codegen::Options),
     /// Check project rules that the compiler and clippy don't cover.
     Tidy,
-    /// Check the size of each crate's code and the number of dependencies against budget.toml.
-    Weight(weight::Options),
+    /// Check the number of dependencies against budget.toml.
+    Budget,
     /// Run Kafka clients and tools against Mainstem and Apache Kafka, and compare the results.
     Interop(interop::Options),
     /// Kill the nodes of a cluster under eight families of clients, and check that nothing is lost.
@@ -67,7 +67,7 @@ fn main() -> Result<()> {
     match Task::parse() {
         Task::Codegen(options) => codegen::run(&options),
         Task::Tidy => tidy::run(),
-        Task::Weight(options) => weight::run(&options),
+        Task::Budget => budget::run(),
         Task::Interop(options) => interop::run(&options),
         Task::Cluster(options) => interop::cluster::run(&options),
         Task::Fire(options) => fire::run(&options),

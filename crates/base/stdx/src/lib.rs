@@ -1,29 +1,23 @@
 //! General-purpose helpers that the standard library lacks. Nothing here depends on Kafka or does I/O.
 
 mod backoff;
-mod collect_map;
 pub mod float;
 mod lock;
 mod nearest;
 mod offset_waiters;
-pub mod ordered_map;
 mod parallel;
 pub mod partitioning;
 pub mod properties;
 mod rng;
 mod secret;
-mod shared_sort;
 pub mod text;
 pub mod transcript;
 pub mod units;
 
 pub use backoff::Backoff;
-pub use collect_map::{CollectMap, CollectSet};
 pub use lock::lock;
 pub use nearest::nearest;
 pub use offset_waiters::OffsetWaiters;
-pub use ordered_map::OrderedMap;
 pub use parallel::{in_parallel, in_parallel_with};
 pub use rng::SeededRng;
 pub use secret::{DISTINCT_SECRET_BYTES, HIDDEN, Secret, hide_secrets};
-pub use shared_sort::SharedSort;

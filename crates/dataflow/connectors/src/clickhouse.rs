@@ -27,7 +27,6 @@ use mainstem_plugin::{
     BadRecord, Commit, Connector, Context, Direction, Error, Extras, FarEnd, Guarantee, Origin,
     Partition, Pending, Position, Record, Sink, Trial,
 };
-use mainstem_stdx::OrderedMap;
 
 use client::{Client, quote};
 use config::Settings;
@@ -79,9 +78,9 @@ struct ClickHouseSink {
     origins: Vec<Origin>,
     records: Vec<Record>,
     /// The first and last offset of each partition since the last commit. Refused records stay in it.
-    spans: OrderedMap<Arc<Partition>, (i64, i64)>,
+    spans: BTreeMap<Arc<Partition>, (i64, i64)>,
     /// The last version of each table that gets upserts.
-    versions: OrderedMap<String, i64>,
+    versions: BTreeMap<String, i64>,
     dropped: usize,
     /// By table and by kind.
     warnings: BTreeMap<(String, &'static str), String>,
@@ -105,8 +104,8 @@ async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
         connector: context.connector,
         origins: Vec::new(),
         records: Vec::new(),
-        spans: OrderedMap::new(),
-        versions: OrderedMap::new(),
+        spans: BTreeMap::new(),
+        versions: BTreeMap::new(),
         dropped: 0,
         stamp: 0,
         warnings: BTreeMap::new(),
@@ -263,7 +262,7 @@ async fn next_version<'a>(
     client: &Client,
     table: &Table,
     column: Option<usize>,
-    versions: &'a mut OrderedMap<String, i64>,
+    versions: &'a mut BTreeMap<String, i64>,
 ) -> Result<&'a mut i64, Error> {
     let mut stored = 0;
     if let Some(column) = column.filter(|_| !versions.contains_key(&table.name)) {

@@ -9,7 +9,8 @@ mod index;
 mod limits;
 mod name;
 
-use mainstem_stdx::ordered_map::MapEntry;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use mainstem_plugin::{
     BadRecord, Commit, Config, Connector, Direction, Error, Extras, Guarantee, Origin, Pending,
     Position, Record, Sink, Trial, Tried,
 };
-use mainstem_stdx::{Backoff, OrderedMap};
+use mainstem_stdx::Backoff;
 use reqwest::Method;
 
 use action::Encoder;
@@ -70,7 +71,7 @@ struct SearchSink {
     bulk: Bulk,
     ignores_schema: TopicSwitch,
     /// By the name of the topic after the transforms.
-    indexes: OrderedMap<Arc<str>, Index>,
+    indexes: BTreeMap<Arc<str>, Index>,
     config: Config,
 }
 
@@ -80,7 +81,7 @@ fn start(config: Config) -> Result<Box<dyn Sink>, Error> {
         encoder: Encoder::new(&config),
         bulk: Bulk::new(&config),
         ignores_schema: TopicSwitch::new(&config, "schema.ignore"),
-        indexes: OrderedMap::new(),
+        indexes: BTreeMap::new(),
         config,
     }))
 }
@@ -155,8 +156,8 @@ impl SearchSink {
     fn enqueue(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord> {
         let topic = &record.topic;
         let index = match self.indexes.entry(topic.clone()) {
-            MapEntry::Occupied(entry) => entry,
-            MapEntry::Vacant(entry) => entry.insert(Index {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(Index {
                 name: config::index_of(&self.config, topic)?,
                 uses_keys: self.encoder.uses_keys(topic),
                 ..Index::default()

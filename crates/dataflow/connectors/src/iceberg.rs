@@ -14,7 +14,7 @@ mod staging;
 mod surveyed;
 mod wanted;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +24,6 @@ use mainstem_plugin::{
     Origin, Partition, Pending, Position, Record, Sink, Trial, Tried,
 };
 use mainstem_sinks::{AppendTarget, ColumnNames, Lake, NewTable, SinkError, Upserts};
-use mainstem_stdx::OrderedMap;
 
 use crate::cdc::warnings::list;
 use crate::columns;
@@ -99,7 +98,7 @@ struct IcebergSink {
     /// One for each row.
     origins: Vec<Origin>,
     /// The tables that this task has used, with their id columns. If one is dropped, it isn't silently created again.
-    seen: OrderedMap<String, Vec<String>>,
+    seen: BTreeMap<String, Vec<String>>,
     /// The latest table that has lost a value for lack of a column, and the field.
     left_out: Option<(String, String)>,
     doubts: columns::TimeWarnings,
@@ -127,7 +126,7 @@ async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
         early: None,
         rows: Vec::new(),
         origins: Vec::new(),
-        seen: OrderedMap::new(),
+        seen: BTreeMap::new(),
         left_out: None,
         doubts: columns::TimeWarnings::default(),
         unused_key: None,

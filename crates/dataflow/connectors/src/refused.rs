@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use mainstem_plugin::{BadRecord, Origin};
 use mainstem_sinks::SinkError;
-use mainstem_stdx::SharedSort;
 
 /// Removes refused records from a buffer, by their indexes. Returns them in the order of the buffer.
 pub(crate) fn remove<T>(
@@ -12,7 +11,7 @@ pub(crate) fn remove<T>(
     rows: &mut Vec<T>,
     mut refused: Vec<(usize, BadRecord)>,
 ) -> Vec<(Origin, BadRecord)> {
-    refused.shared_sort_by_key(|(at, _)| *at);
+    refused.sort_by_key(|(at, _)| *at);
     refused.dedup_by_key(|(at, _)| *at);
     let indexes: BTreeSet<usize> = refused.iter().map(|(at, _)| *at).collect();
     let refused = refused

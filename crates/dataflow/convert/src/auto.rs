@@ -1,5 +1,6 @@
 //! Reads records of any format, by giving each to the converter that its first bytes call for.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -10,7 +11,6 @@ use mainstem_plugin::{
 use mainstem_schema::SchemaType;
 use mainstem_schema::client::RegistryClient;
 use mainstem_schema::wire::{self, SchemaId};
-use mainstem_stdx::OrderedMap;
 
 use crate::limits::{READERS_MAX, REFUSAL_LIFETIME};
 use crate::{avro, json, json_schema, protobuf, registry};
@@ -41,7 +41,7 @@ struct Auto {
 struct Registered {
     client: RegistryClient,
     converters: [(SchemaType, Box<dyn Converter>); 3],
-    types: OrderedMap<SchemaId, SchemaType>,
+    types: BTreeMap<SchemaId, SchemaType>,
     /// The latest id that the registry didn't know. It may get to know it.
     refused: Option<(SchemaId, BadRecord, Instant)>,
     wanted: Option<SchemaId>,
@@ -67,7 +67,7 @@ fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, Problem> {
                 (SchemaType::Json, build(json_schema::PLUGIN)?),
                 (SchemaType::Protobuf, build(protobuf::PLUGIN)?),
             ],
-            types: OrderedMap::new(),
+            types: BTreeMap::new(),
             refused: None,
             wanted: None,
         }),

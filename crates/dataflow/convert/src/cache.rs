@@ -1,7 +1,7 @@
 //! A bounded cache for what a stage derives from a schema.
 
-use mainstem_stdx::OrderedMap;
-use mainstem_stdx::ordered_map::MapEntry;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::{Arc, Weak};
 
 use mainstem_plugin::Schema;
@@ -11,14 +11,14 @@ use crate::limits::CACHE_ENTRIES_MAX;
 /// Values by the address of a schema, so a hit never compares schemas.
 pub struct SchemaCache<T> {
     /// The weak pointer keeps the address from being reused, and shows when the entry is stale.
-    entries: OrderedMap<usize, (Weak<Schema>, T)>,
+    entries: BTreeMap<usize, (Weak<Schema>, T)>,
     has_grown: bool,
 }
 
 impl<T> Default for SchemaCache<T> {
     fn default() -> Self {
         Self {
-            entries: OrderedMap::new(),
+            entries: BTreeMap::new(),
             has_grown: false,
         }
     }
@@ -47,8 +47,8 @@ impl<T> SchemaCache<T> {
             }
         }
         let (_, value) = match self.entries.entry(Arc::as_ptr(schema).addr()) {
-            MapEntry::Occupied(entry) => entry,
-            MapEntry::Vacant(entry) => {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
                 self.has_grown = true;
                 entry.insert((Arc::downgrade(schema), derive()?))
             }

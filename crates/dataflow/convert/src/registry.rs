@@ -8,6 +8,7 @@ mod options;
 #[cfg(test)]
 pub mod tests;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -18,7 +19,6 @@ use mainstem_plugin::{
 use mainstem_schema::SchemaType;
 use mainstem_schema::client::{ClientError, RegistryClient};
 use mainstem_schema::wire::{self, SchemaId};
-use mainstem_stdx::OrderedMap;
 
 use crate::SchemaCache;
 use crate::limits::{CACHE_ENTRIES_MAX, READERS_MAX, REFUSAL_LIFETIME};
@@ -73,13 +73,13 @@ pub struct RegistryConverter<F: Format> {
     /// Schemas for primitive values that have none.
     primitives: [Arc<Schema>; 5],
     writers: SchemaCache<Writing<F::Writer>>,
-    readers: OrderedMap<SchemaId, Result<F::Reader, BadRecord>>,
+    readers: BTreeMap<SchemaId, Result<F::Reader, BadRecord>>,
     exchange: Exchange,
 }
 
 struct Writing<W> {
     derived: Derived<W>,
-    ids_by_topic: OrderedMap<String, i32>,
+    ids_by_topic: BTreeMap<String, i32>,
 }
 
 #[derive(PartialEq)]
@@ -133,7 +133,7 @@ impl<F: Format> RegistryConverter<F> {
             },
             primitives: primitives.map(|kind| Arc::new(Schema::new(kind))),
             writers: SchemaCache::default(),
-            readers: OrderedMap::new(),
+            readers: BTreeMap::new(),
             exchange: Exchange::Idle,
         }))
     }
@@ -219,7 +219,7 @@ impl<F: Format> Converter for RegistryConverter<F> {
             let derived = self.format.writer(schema);
             derived.map(|derived| Writing {
                 derived,
-                ids_by_topic: OrderedMap::new(),
+                ids_by_topic: BTreeMap::new(),
             })
         })?;
         let id = if let Some(&id) = ids_by_topic.get(topic) {

@@ -26,7 +26,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use mainstem_protocol::Str;
-use mainstem_stdx::{OrderedMap, lock};
+use mainstem_stdx::lock;
 use tokio::sync::Notify;
 
 use self::cache::Cache;
@@ -73,7 +73,7 @@ struct Shared {
 /// The state of a group.
 #[derive(Debug, Default)]
 struct Board {
-    own_memberships: OrderedMap<Str, GroupMembership>,
+    own_memberships: BTreeMap<Str, GroupMembership>,
     tickets: u64,
     /// True while the driver holds the transactional id, as far as it knows.
     is_claimed: bool,
@@ -85,7 +85,7 @@ struct Board {
     is_collecting: bool,
     /// True once the driver has ended for good.
     is_closed: bool,
-    joining: OrderedMap<Str, Joining>,
+    joining: BTreeMap<Str, Joining>,
     /// In the order of their arrival, so a view comes before its dependents.
     queue: Vec<Submission>,
     /// The jobs with a submission in the open transaction.

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use mainstem_client::{NewRecord, Record};
 use mainstem_protocol::Str;
 use mainstem_protocol::hash::partition_of_key;
-use mainstem_stdx::{OrderedMap, lock};
+use mainstem_stdx::lock;
 use tokio::sync::watch;
 
 use crate::log::TopicPartition;
@@ -57,12 +57,12 @@ struct Contents {
     appended: u64,
     transactions: u64,
     markers: Vec<Marker>,
-    topics: OrderedMap<Str, StoredTopic>,
+    topics: BTreeMap<Str, StoredTopic>,
     /// Counts the topics that were created.
     ids: u64,
     /// The number of claims of each transactional id.
-    claims: OrderedMap<Str, u64>,
-    groups: OrderedMap<Str, BTreeMap<TopicPartition, i64>>,
+    claims: BTreeMap<Str, u64>,
+    groups: BTreeMap<Str, BTreeMap<TopicPartition, i64>>,
     is_throttled: bool,
     points: watch::Sender<PointIndex>,
 }
@@ -82,10 +82,10 @@ impl Default for MemoryLog {
             appended: 0,
             transactions: 0,
             markers: Vec::new(),
-            topics: OrderedMap::new(),
+            topics: BTreeMap::new(),
             ids: 0,
-            claims: OrderedMap::new(),
-            groups: OrderedMap::new(),
+            claims: BTreeMap::new(),
+            groups: BTreeMap::new(),
             is_throttled: false,
             points: watch::Sender::default(),
         };

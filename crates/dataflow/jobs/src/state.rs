@@ -16,7 +16,6 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
-use mainstem_stdx::CollectMap;
 
 use crate::runtime::threads::Threads;
 use crate::state::committed::Committed;
@@ -87,7 +86,7 @@ impl JobState {
         self.committed.release();
         // Merging two trees passes over both.
         match entries.len() > self.changes.len() / 4 {
-            true => self.changes.append(&mut entries.collect_map()),
+            true => self.changes.append(&mut entries.collect()),
             false => self.changes.extend(entries),
         }
     }

@@ -21,7 +21,6 @@ pub(crate) mod state_store;
 use std::collections::BTreeMap;
 
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectMap;
 
 use crate::clock::Timing;
 use crate::clock::progress::{InputPosition, Stored};
@@ -175,7 +174,7 @@ async fn start<'a, L: JobLog, W: Work<L>>(
     });
     let known = known
         .map(|it| ((it.topic.clone(), it.partition), it.next))
-        .collect_map();
+        .collect::<BTreeMap<_, _>>();
     // A restore or a resync may have truncated an input below a stored position. The inputs must not open at such an offset.
     let ends = PositionOverride::history_ends(
         log,

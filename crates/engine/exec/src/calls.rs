@@ -11,7 +11,6 @@ use mainstem_plugin::{
     Call, Config, Context, Error, Files, Function, OptionType, Problem, Properties,
 };
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectMap;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::FunctionService;
 use mainstem_views::body::{BodyError, ViewBody};
@@ -61,7 +60,7 @@ impl ServiceOptions {
                 .get(name)
                 .is_some_and(|it| it.references().next().is_some())
         };
-        match this.checked(&examples.collect_map()) {
+        match this.checked(&examples.collect()) {
             Err(problem) if !is_secret(&problem.option) => Err(SqlError::new(problem.to_string())),
             _ => Ok(this),
         }

@@ -16,7 +16,6 @@ use mainstem_jobs::limits::TRANSACTION_TIME;
 use mainstem_jobs::{Job, JobCheckpoint, LogTopic, body_key, new_side_topic, new_state_topic};
 use mainstem_protocol::Str;
 use mainstem_protocol::dead_letter::{JOB, TOPIC};
-use mainstem_stdx::CollectMap;
 use mainstem_views::pipeline::StagePipeline;
 
 use crate::limits::{HANDOVER_BYTES, HANDOVER_TIME};
@@ -409,6 +408,6 @@ async fn ends_of(cluster: &Cluster, topic: &Str) -> Result<LogTopic> {
         partitions: ends
             .into_iter()
             .map(|((_, at), end)| (at, 0..end))
-            .collect_map(),
+            .collect(),
     })
 }

@@ -14,7 +14,7 @@ use mainstem_jobs::limits::POINT_WAIT;
 use mainstem_jobs::points::{PointIndex, Points, TopicVersion};
 use mainstem_jobs::{LogTopic, PartitionOffsets};
 use mainstem_protocol::Str;
-use mainstem_stdx::{CollectMap, CollectSet, lock};
+use mainstem_stdx::lock;
 use tokio::sync::watch;
 
 use crate::limits::{SNAPSHOT_GLANCE, SNAPSHOT_WAIT, SNAPSHOT_WAIT_MAX};
@@ -111,7 +111,7 @@ impl QuerySnapshot {
                     let end = chosen.get(&place).copied().unwrap_or(end);
                     (place, end)
                 };
-                let ends = topic.ends().map(end_of).collect_map();
+                let ends = topic.ends().map(end_of).collect::<BTreeMap<_, _>>();
                 let is_newest = topic.ends().all(|(place, end)| ends[&place] >= end);
                 let has_point = topic.places().any(|it| chosen.contains_key(&it));
                 TopicEnd {
@@ -122,7 +122,7 @@ impl QuerySnapshot {
                 }
             };
             return Ok(Self {
-                cuts: (search.topics().map(|it| (it.name.clone(), cut(it)))).collect_map(),
+                cuts: (search.topics().map(|it| (it.name.clone(), cut(it)))).collect(),
                 warning: doubt
                     .map(|it| format!("the rows may be from different moments, because {it}")),
                 points: Some(points),
@@ -173,7 +173,7 @@ impl TopicEnd {
         if let Some((_, track)) = index.writer_of(&self.topic) {
             let tracks = [track];
             let all = PointIndex::common(&tracks);
-            let mut all = all.map(|it| it[0].ends_of(&self.topic).collect_map());
+            let mut all = all.map(|it| it[0].ends_of(&self.topic).collect());
             if let Some(newest) = all.find(|it| covers(positions, it)) {
                 raise(&mut ends, &newest);
             }
@@ -188,7 +188,7 @@ impl TopicEnd {
             let tracks = Vec::from_iter(index.writer_of(&self.topic).map(|(_, track)| track));
             let mut versions = PointIndex::common(&tracks).map(|it| it[0]);
             let is_read =
-                |it: &&TopicVersion| covers(&self.ends, &it.ends_of(&self.topic).collect_map());
+                |it: &&TopicVersion| covers(&self.ends, &it.ends_of(&self.topic).collect());
             versions.find(is_read).is_some_and(|it| !it.is_exact)
         })
     }
@@ -243,8 +243,7 @@ impl SnapshotWait {
     ) -> Result<Option<Result<PartitionOffsets, NoSnapshotReason>>, ClientError> {
         let silences = self.silences.iter();
         let silent = silences.filter(|(_, (_, since))| since.elapsed() >= POINT_WAIT);
-        search.silent =
-            (silent.map(|(writer, (serial, _))| (writer.clone(), *serial))).collect_map();
+        search.silent = (silent.map(|(writer, (serial, _))| (writer.clone(), *serial))).collect();
         loop {
             let (blocker, progress) = {
                 let index = points.borrow_and_update();
@@ -325,7 +324,7 @@ async fn find(
     roles: &BTreeMap<Str, WriterRole>,
 ) -> Result<Vec<LogTopic>, ClientError> {
     let read = Vec::from_iter(roles.keys().cloned());
-    let mut all = roles.keys().collect_set();
+    let mut all = roles.keys().collect::<BTreeSet<_>>();
     for role in roles.values() {
         if let WriterRole::View { origins, .. } = role {
             all.extend(origins);
@@ -348,9 +347,7 @@ async fn find(
         let range = |index| 0..stable.get(&(name.clone(), index)).copied().unwrap_or(0);
         let partitions = topic.partitions.iter();
         LogTopic {
-            partitions: partitions
-                .map(|it| (it.index, range(it.index)))
-                .collect_map(),
+            partitions: partitions.map(|it| (it.index, range(it.index))).collect(),
             id: Str::from(topic.id),
             name,
         }

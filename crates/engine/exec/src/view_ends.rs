@@ -19,7 +19,6 @@ use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_sinks::{Changes, FingerprintBuilder};
-use mainstem_stdx::CollectMap;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::WithOptions;
 use mainstem_views::decode::RowDecoder;
@@ -225,7 +224,7 @@ impl ReconcileEnds for ViewEnds<'_> {
         let why = "it has several rows, and its key isn't among its columns";
         let many = self.single.iter().filter(|it| it.has_more);
         many.map(|_| (self.job.name.to_string(), why.to_owned()))
-            .collect_map()
+            .collect()
     }
 
     fn rewrite<'a>(

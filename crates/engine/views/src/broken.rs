@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use bytes::Bytes;
 use mainstem_client::Record;
 use mainstem_protocol::Str;
-use mainstem_stdx::{OrderedMap, SharedSort, lock};
+use mainstem_stdx::lock;
 
 use crate::decode::DecodeErrorCause;
 use crate::limits::{CAUSES_MAX, PLACES_MAX, UNREPLACED_MAX};
@@ -70,7 +70,7 @@ pub struct Broken {
 struct Found {
     causes: BTreeMap<(String, Option<DecodeErrorCause>), BrokenRecords>,
     /// The offsets whose broken records are counted, as sorted ranges with gaps between them. A query may read a topic several times.
-    counted: OrderedMap<(Str, i32), Vec<Range<i64>>>,
+    counted: BTreeMap<(Str, i32), Vec<Range<i64>>>,
     /// By name of a source or table: the doubts of its longest read, and the records of that read.
     doubts: BTreeMap<String, (u64, Vec<String>)>,
     /// By the same name: the columns that the statement uses.
@@ -185,7 +185,7 @@ impl Broken {
     /// What was found so far, the most frequent cause first.
     pub fn report(&self) -> Vec<BrokenRecords> {
         let mut report: Vec<BrokenRecords> = lock(&self.found).causes.values().cloned().collect();
-        report.shared_sort_by_key(|records| std::cmp::Reverse(records.count));
+        report.sort_by_key(|records| std::cmp::Reverse(records.count));
         report
     }
 }
@@ -195,7 +195,7 @@ impl Broken {
 pub struct UnreplacedEvents {
     /// In the order of their records.
     all: Vec<Option<(RecordPlace, DecodeErrorCause)>>,
-    by_key: OrderedMap<Bytes, usize>,
+    by_key: BTreeMap<Bytes, usize>,
 }
 
 impl UnreplacedEvents {

@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use mainstem_protocol::Str;
-use mainstem_stdx::{CollectMap, OrderedMap, lock};
+use mainstem_stdx::lock;
 use tokio::sync::Notify;
 
 use crate::connection::pool::Connections;
@@ -144,7 +144,7 @@ pub struct Consumer {
     shared: Arc<Shared>,
     positions: BTreeMap<Place, i64>,
     epochs: BTreeMap<Place, i32>,
-    boundaries: OrderedMap<Place, Boundary>,
+    boundaries: BTreeMap<Place, Boundary>,
     gaps: BTreeMap<Place, i64>,
     ready: VecDeque<Ready>,
 }
@@ -177,7 +177,7 @@ impl Consumer {
             shared,
             positions: BTreeMap::new(),
             epochs: BTreeMap::new(),
-            boundaries: OrderedMap::new(),
+            boundaries: BTreeMap::new(),
             gaps: BTreeMap::new(),
             ready: VecDeque::new(),
         }
@@ -447,7 +447,7 @@ pub(crate) async fn resolve(
     let spec = match start {
         StartOffset::Offset(offset) => {
             let partitions = partitions.iter().cloned();
-            return Ok(partitions.map(|place| (place, offset)).collect_map());
+            return Ok(partitions.map(|place| (place, offset)).collect());
         }
         StartOffset::Earliest => OffsetSpec::Earliest,
         StartOffset::Latest => end,

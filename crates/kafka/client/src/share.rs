@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use mainstem_protocol::{Str, Uuid};
-use mainstem_stdx::OrderedMap;
 
 use crate::consumer::Place;
 use crate::group::assignment::{assigned, by_topic};
@@ -58,9 +57,9 @@ pub struct ShareConsumer {
     membership: Membership,
     assigned: Vec<Place>,
     /// By leader. A session is taken out while it has a request in flight, so a caller that stops waiting closes it.
-    sessions: OrderedMap<i32, Session>,
+    sessions: BTreeMap<i32, Session>,
     /// When to try again with each leader that failed.
-    resting: OrderedMap<i32, Instant>,
+    resting: BTreeMap<i32, Instant>,
     /// The leader that was asked last. Only its session can hold records.
     turn: i32,
     /// Fetches in a row that found nothing.
@@ -78,8 +77,8 @@ impl ShareConsumer {
             membership: Membership::subscribe(cluster, options, subscription),
             member,
             assigned: Vec::new(),
-            sessions: OrderedMap::new(),
-            resting: OrderedMap::new(),
+            sessions: BTreeMap::new(),
+            resting: BTreeMap::new(),
             turn: -1,
             misses: 0,
         }

@@ -12,7 +12,7 @@ mod positions;
 mod requests;
 pub(crate) mod transaction_admin;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,6 @@ use mainstem_protocol::batch::BatchBuilder;
 use mainstem_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use mainstem_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 use mainstem_protocol::{ErrorCode, Str};
-use mainstem_stdx::{CollectSet, OrderedMap};
 
 use crate::cluster::coordinator::{Coordinator, KeyType};
 use crate::cluster::retry;
@@ -77,7 +76,7 @@ pub struct TransactionalWriter {
     connections: Arc<Connections>,
     coordinator: Coordinator,
     /// The coordinators of the groups whose positions were added.
-    groups: OrderedMap<Str, Coordinator>,
+    groups: BTreeMap<Str, Coordinator>,
     producer: Producer,
     identity: Identity,
     /// Transactions as KIP-890 defines them.
@@ -91,7 +90,7 @@ pub struct TransactionalWriter {
     known_partitions: BTreeSet<(Str, i32)>,
     known_groups: BTreeSet<Str>,
     /// For each partition, a record of the last run that [`Self::append_all`] has added, and the records from that one on.
-    last_runs: OrderedMap<(Str, i32), (Delivery, u64)>,
+    last_runs: BTreeMap<(Str, i32), (Delivery, u64)>,
     /// Why the transaction must be aborted, apart from what the producer reports.
     failure: Option<TransactionError>,
     /// Why the outcome of the last commit stays unknown, after another writer has claimed the id.
@@ -164,7 +163,7 @@ impl TransactionalWriter {
             cluster: cluster.clone(),
             options,
             coordinator,
-            groups: OrderedMap::new(),
+            groups: BTreeMap::new(),
             identity,
             is_v2,
             phase: Phase::Idle,
@@ -172,7 +171,7 @@ impl TransactionalWriter {
             began_at: Instant::now(),
             known_partitions: BTreeSet::new(),
             known_groups: BTreeSet::new(),
-            last_runs: OrderedMap::new(),
+            last_runs: BTreeMap::new(),
             failure: None,
             unknown: None,
             needs_epoch: false,
@@ -298,7 +297,7 @@ impl TransactionalWriter {
         places: impl IntoIterator<Item = (Str, i32)>,
     ) -> Result<(), TransactionError> {
         let is_new = |place: &_| !self.is_v2 && !self.known_partitions.contains(place);
-        let new = places.into_iter().filter(is_new).collect_set();
+        let new = places.into_iter().filter(is_new).collect::<BTreeSet<_>>();
         match new.is_empty() {
             true => Ok(()),
             false => self.register(Vec::from_iter(new)).await,

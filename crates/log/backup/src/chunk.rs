@@ -5,7 +5,6 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use mainstem_protocol::batch::{BatchError, BatchHeader, Records, batches, records};
-use mainstem_stdx::CollectMap;
 use mainstem_storage::limits::{UNPACK_BYTES_MAX, UNPACK_BYTES_MIN, UNPACK_FACTOR};
 use mainstem_storage::{AbortedTransaction, KeepSearching, LogSlice, TimestampedOffset};
 
@@ -162,7 +161,7 @@ impl ChunkBatches {
             .copied()
             .chain(open)
             .map(|(producer, first, marker)| ((producer, marker), first))
-            .collect_map();
+            .collect::<BTreeMap<_, _>>();
         let is_hidden = move |header: &BatchHeader| {
             let (producer, offset) = (header.producer_id, header.base_offset);
             let next = hidden

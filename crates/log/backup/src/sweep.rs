@@ -3,12 +3,12 @@
 //! Within a generation, a head that has dropped an object never gets it back. So an object is garbage if the oldest point that is kept
 //! doesn't lead to it, although it is no newer than that point. This stays true forever, so a deposed node's sweep harms nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use mainstem_metadata::MetadataImage;
-use mainstem_stdx::{CollectSet, lock};
+use mainstem_stdx::lock;
 use mainstem_storage::journal::LogId;
 
 use crate::error::{BucketError, Loss};
@@ -143,7 +143,7 @@ fn split(all: Vec<PointName>, since_ms: i64) -> (Vec<PointName>, Vec<PointName>)
         .into_iter()
         .flatten()
         .map(|it| it.stamp)
-        .collect_set();
+        .collect::<BTreeSet<_>>();
     all.into_iter()
         .partition(|it| it.time_ms < since_ms && !spared.contains(&it.stamp))
 }

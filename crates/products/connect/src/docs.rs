@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use mainstem_convert::{CONVERTERS, PREDICATES, TRANSFORMS};
 use mainstem_plugin::{Connector, OptionDef, OptionType, Plugin};
-use mainstem_stdx::CollectMap;
 
 use crate::plan::{classes, options};
 
@@ -57,7 +56,7 @@ pub fn pages(connectors: &[&Connector]) -> BTreeMap<String, String> {
     pages
         .into_iter()
         .map(|(name, text)| (format!("{name}.md"), [NOTICE, &text].concat()))
-        .collect_map()
+        .collect()
 }
 
 fn common() -> String {

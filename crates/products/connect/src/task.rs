@@ -30,7 +30,7 @@ use mainstem_jobs::limits::IDLE_WAIT;
 use mainstem_jobs::{JobError, JobLog, JobStatus, LogError, Retry};
 use mainstem_plugin::{Context, Direction, Error, Files, TopicDrift};
 use mainstem_protocol::Str;
-use mainstem_stdx::{CollectMap, lock};
+use mainstem_stdx::lock;
 
 use crate::error::RequestError;
 use crate::limits::TOPICS_MAX;
@@ -229,10 +229,7 @@ impl Task {
             .partitions
             .iter()
             .map(|(index, range)| ((name.clone(), *index), range.start));
-        log.assign(
-            &[(name.clone(), topic.clone())].into(),
-            &starts.collect_map(),
-        );
+        log.assign(&[(name.clone(), topic.clone())].into(), &starts.collect());
         let mut offsets = Offsets::new(&self.id.connector);
         let mut counts = calls::counts_of(&self.id.connector);
         while log

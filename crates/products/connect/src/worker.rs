@@ -3,7 +3,7 @@
 mod news;
 mod slot;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use mainstem_client::Cluster;
@@ -11,7 +11,7 @@ use mainstem_jobs::team::Team;
 use mainstem_jobs::worker::{
     Definitions, Joining, Lost, NextRound, Product, RestartDelay, Slot, Slots, Worker,
 };
-use mainstem_stdx::{CollectMap, OrderedMap, lock};
+use mainstem_stdx::lock;
 use tokio::sync::watch;
 
 use crate::abilities::{self, Abilities};
@@ -120,7 +120,7 @@ pub(crate) struct Following {
     topics: Arc<Topics>,
     changes: watch::Receiver<Folded<Configs>>,
     /// The [`Configs::loggers`] of the last round.
-    loggers: OrderedMap<String, (i64, String)>,
+    loggers: BTreeMap<String, (i64, String)>,
 }
 
 impl Following {
@@ -137,7 +137,10 @@ impl Following {
     }
 
     fn set_metrics(&self, slots: &Slots<TaskId, Run>) {
-        let all = slots.current().chain(slots.stopping()).collect_map();
+        let all = slots
+            .current()
+            .chain(slots.stopping())
+            .collect::<BTreeMap<_, _>>();
         *lock(&self.service.metrics) = self.topics.configs.read(|configs| {
             let metrics = all.into_iter().filter_map(|(task, slot)| {
                 let name = &task.connector;
@@ -248,15 +251,14 @@ fn share(service: &Service, configs: &Configs, team: &Team) -> BTreeSet<TaskId> 
     let tasks = configs.all().flat_map(|(name, definition)| {
         (0..definition.tasks()).map(|index| TaskId::new(name, index))
     });
-    let mut tasks: OrderedMap<String, TaskId> =
-        tasks.map(|task| (task.to_string(), task)).collect();
+    let mut tasks: BTreeMap<String, TaskId> = tasks.map(|task| (task.to_string(), task)).collect();
     let names: Vec<String> = tasks.keys().cloned().collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let all: Vec<Abilities> = team.workers.iter().map(Abilities::of).collect();
     let homes = configs
         .all()
         .map(|(name, it)| (name, (it, service.home_of(it))))
-        .collect_map();
+        .collect::<BTreeMap<_, _>>();
     let suits = |worker: usize, name: &str| {
         let found = tasks.get(name).and_then(|task| homes.get(&task.connector));
         found.is_none_or(|(definition, home)| {

@@ -6,7 +6,7 @@ mod lane;
 mod member;
 mod schema_ids;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -16,7 +16,6 @@ use mainstem_client::FetchLine;
 use mainstem_link::{Cursor, Link, LinkCommand, MirrorPhase, PartitionProgress, ProgressUpdate};
 use mainstem_metadata::{MetadataImage, OffsetAndEpoch};
 use mainstem_protocol::messages::MetadataResponse;
-use mainstem_stdx::{CollectMap, CollectSet};
 use tokio::time::{Instant, sleep_until};
 
 use crate::board::Key;
@@ -144,7 +143,7 @@ impl Copier {
             .members
             .values()
             .map(|it| it.topic.clone())
-            .collect_set();
+            .collect::<BTreeSet<_>>();
         let (site, link) = (self.site.clone(), self.link.clone());
         let known = self.source.as_ref().map(|it| it.0.clone());
         let routed = async move {
@@ -183,7 +182,7 @@ impl Copier {
             .topics
             .iter()
             .filter_map(|it| Some((it.name.as_ref()?, it)))
-            .collect_map();
+            .collect::<BTreeMap<_, _>>();
         for member in self.members.values_mut() {
             if let Some(topic) = topics.get(&member.topic) {
                 member.take_route(topic);

@@ -8,7 +8,6 @@ use futures::future::LocalBoxFuture;
 use mainstem_link::status::LinkStatus;
 use mainstem_link::{Link, LinkHost};
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectMap;
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::timeout;
 
@@ -68,7 +67,7 @@ async fn supervise(site: Rc<Site>) {
         if seen.replace(image.at) != Some(image.at) {
             let links = Link::names(&image)
                 .filter_map(|name| Some((name.clone(), Link::of(&image, name)?)));
-            let links = links.collect_map();
+            let links = links.collect::<BTreeMap<_, _>>();
             let is_same = |old: &Link, new: &Link| {
                 (&old.settings, &old.source_id) == (&new.settings, &new.source_id)
             };

@@ -1,12 +1,13 @@
 //! Says what a link would copy, what would stay behind, and which rights it lacks. It changes neither cluster.
 
+use std::collections::BTreeMap;
+
 use futures::future::LocalBoxFuture;
 use mainstem_access::Operation;
 use mainstem_access::own_names::{CONNECT_TOPICS, DEFINITIONS_TOPIC};
 use mainstem_client::{Cluster, GroupKind, TopicDetail};
 use mainstem_link::Link;
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectMap;
 
 use crate::error::{MirrorError, Side};
 use crate::limits::TOPICS_PER_REQUEST;
@@ -120,7 +121,10 @@ impl Survey<'_> {
             .unwrap_or_default();
         wanted.retain(|it| !own.contains(&it.name));
         let unreadable = self.source.denied(&[Operation::Read]).await?;
-        let here = here.iter().map(|it| (&it.name, &it.id)).collect_map();
+        let here = here
+            .iter()
+            .map(|it| (&it.name, &it.id))
+            .collect::<BTreeMap<_, _>>();
         for some in wanted.chunks(TOPICS_PER_REQUEST) {
             let names = Vec::from_iter(some.iter().map(|it| it.name.as_str()));
             let configs = self

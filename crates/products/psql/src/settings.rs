@@ -7,7 +7,6 @@ use crate::error::{PsqlError, Result, check_limit};
 use crate::legacy::{LEGACY, PsqlLegacy};
 use crate::limits::{SETTING_BYTES_MAX, SETTINGS_MAX};
 use crate::zone::Zone;
-use mainstem_stdx::CollectMap;
 use mainstem_stdx::units::{HOUR, MILLISECOND, MINUTE, SECOND, milliseconds};
 
 /// Tools choose their catalog queries by this version.
@@ -74,7 +73,7 @@ impl Settings {
             database: database.to_owned(),
             values: all
                 .map(|(name, value)| (name.to_lowercase(), (*value).to_owned()))
-                .collect_map(),
+                .collect(),
             initial: BTreeMap::new(),
             warnings: Vec::new(),
             legacy,

@@ -51,7 +51,6 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::prelude::SessionContext;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
-use mainstem_stdx::CollectSet;
 
 use fragment::Growth;
 pub(crate) use lineage::trace_computed;
@@ -319,7 +318,7 @@ fn relations(
         let queried = schema.queried(true).enumerate();
         let mut columns = queried
             .filter_map(|(at, column)| used.contains(&at).then_some(column))
-            .collect_set();
+            .collect::<BTreeSet<_>>();
         columns.extend(&schema.primary_key);
         // DISTINCT ON and state.ttl need the event time, even if the query doesn't name it.
         let watermark = schema.watermark.filter(|_| needs_time);

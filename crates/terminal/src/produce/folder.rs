@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use mainstem_stdx::CollectSet;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
@@ -30,7 +29,7 @@ pub(super) fn members(folder: &Path) -> Result<Vec<Member>, TerminalError> {
     let texts = columns
         .filter(|it| is_text(&it.1))
         .map(|it| it.0.clone())
-        .collect_set();
+        .collect::<BTreeSet<_>>();
     for (name, value) in found.iter_mut().flat_map(|(_, columns)| columns) {
         if NULLS.contains(&&**value) {
             "null".clone_into(value);

@@ -3,10 +3,10 @@
 //! The key of a record is the table's topic. The value has the fields `key` and `row`. Both are null, and their schemas are those of the table.
 //! Each parameter of the value's schema is a remark on what the events don't show: its name is a kind and a column, such as `equality email`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mainstem_plugin::{Datum, Field, Kind, Record, Schema, TopicDrift, Value};
-use mainstem_stdx::OrderedMap;
 
 use super::lost_values::text;
 use super::rules::Rules;
@@ -15,7 +15,7 @@ use super::shape::Shape;
 /// The descriptions that a task has sent.
 #[derive(Default)]
 pub struct TableDescriptions {
-    sent: OrderedMap<Arc<str>, Schema>,
+    sent: BTreeMap<Arc<str>, Schema>,
     /// The topics that may not exist yet.
     pub new_topics: Vec<String>,
 }

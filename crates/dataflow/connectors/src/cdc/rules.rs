@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use mainstem_convert::java::whole_match;
 use mainstem_plugin::{Config, Problem};
-use mainstem_stdx::SharedSort;
 use regex::Regex;
 
 use super::lost_values::LostValues;
@@ -145,7 +144,7 @@ impl Rules {
         let columns = columns.into_iter().enumerate();
         let mut key =
             Vec::from_iter(columns.filter_map(|(index, name)| Some((rank(name)?, index))));
-        key.shared_sort();
+        key.sort();
         Some(key.into_iter().map(|(_, index)| index).collect())
     }
 

@@ -1,9 +1,9 @@
 //! The topic and the schemas of a captured table, and the records that its converted rows become.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mainstem_plugin::{Datum, Field, Header, Kind, Record, Schema, Value};
-use mainstem_stdx::OrderedMap;
 
 use super::envelope::{self, Envelope};
 use super::lost_values::LostValues;
@@ -41,7 +41,7 @@ impl Shape {
         let topic = rules.topic(schema, table);
         let namespace = rules.namespace(&topic);
         let named = |name: &str, mut fields: Vec<Field>| {
-            let mut seen = OrderedMap::new();
+            let mut seen = BTreeMap::new();
             for field in &mut fields {
                 let column = std::mem::take(&mut field.name);
                 field.name = rules.field_name(&column);

@@ -1,13 +1,12 @@
 //! The sink's tables for `reconcile`. The server prints each cell as the sink encodes it, so both ends compare the same bytes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use mainstem_plugin::{
     BadRecord, Context, Copied, Effect, Error, Heading, Keys, Origin, Pending, Record,
     RowFingerprint, RowFingerprints, Unchecked,
 };
-use mainstem_stdx::{CollectMap, OrderedMap};
 
 use super::Server;
 use super::client::{lost, quote, unexpected};
@@ -19,7 +18,7 @@ use super::table::Table;
 
 struct Tables {
     server: Server,
-    tables: OrderedMap<String, Compared>,
+    tables: BTreeMap<String, Compared>,
     scanned: BTreeSet<String>,
     scan: Option<Scan>,
 }
@@ -51,7 +50,7 @@ struct Scan {
 pub(super) async fn open(context: Context) -> Result<Box<dyn Copied>, Error> {
     Ok(Box::new(Tables {
         server: Server::connect(&context).await?,
-        tables: OrderedMap::new(),
+        tables: BTreeMap::new(),
         scanned: BTreeSet::new(),
         scan: None,
     }))
@@ -286,7 +285,7 @@ impl Copied for Tables {
             )),
             _ => None,
         };
-        self.tables.iter().filter_map(why).collect_map()
+        self.tables.iter().filter_map(why).collect()
     }
 
     fn rewrite<'a>(

@@ -3,7 +3,7 @@
 //! Invariant: a commit is one insert for each table, with the rows in the order of their records. A `ReplacingMergeTree` without a version keeps
 //! the last row of a key, and a table remembers only so many inserts. The exception is [`Table::all_or_none_columns`].
 
-use mainstem_stdx::CollectSet;
+use std::collections::BTreeSet;
 
 use super::client::quote;
 use super::encode;
@@ -59,7 +59,7 @@ impl Rows {
             .runs
             .iter()
             .flat_map(|(it, _)| it.iter().copied())
-            .collect_set();
+            .collect::<BTreeSet<_>>();
         // The default of a single cell can use only the columns that the insert lists.
         let optional = &all - &self.shared_columns().collect();
         all.extend(optional.into_iter().flat_map(|at| table.inputs_of(at)));

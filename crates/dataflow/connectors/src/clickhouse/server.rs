@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use mainstem_plugin::{Context, Error, Sample, Tried};
-use mainstem_stdx::CollectMap;
 
 use super::client::{Client, quote};
 use super::config::Settings;
@@ -71,7 +70,7 @@ impl Server {
                 has_all_years,
                 has_emptied: false,
             },
-            windows: windows.iter().filter_map(window).collect_map(),
+            windows: windows.iter().filter_map(window).collect(),
         })
     }
 

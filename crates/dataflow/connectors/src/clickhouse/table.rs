@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use arrow_schema::DataType;
 use mainstem_plugin::{BadRecord, Datum, Error, Value};
-use mainstem_stdx::CollectSet;
 
 use super::client::{Client, literal, quote};
 use super::config::Settings;
@@ -286,10 +285,7 @@ impl Table {
 
     /// Fails unless a row with this key replaces exactly the earlier one.
     pub(super) fn check_upserts(&self, key: &[&str]) -> Result<(), Error> {
-        let is_same = self
-            .sorting_key
-            .iter()
-            .eq(key.iter().copied().collect_set());
+        let is_same = self.sorting_key.iter().eq(key.iter().copied().collect());
         let version = self.engine_columns()[0].map(|at| &*self.columns[at].type_name);
         match self.engine.ends_with("ReplacingMergeTree") && is_same && version == Some("UInt64") {
             true => Ok(()),

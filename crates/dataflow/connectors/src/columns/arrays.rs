@@ -1,5 +1,7 @@
 //! Fills Arrow columns with the values of records, one column at a time.
 
+use std::collections::BTreeMap;
+
 use arrow_array::{
     Array, ArrayRef, BinaryArray, BooleanArray, Date32Array, Decimal128Array, FixedSizeBinaryArray,
     Float32Array, Float64Array, Int32Array, Int64Array, LargeBinaryArray, RecordBatch, Scalar,
@@ -10,7 +12,6 @@ use arrow_schema::{ArrowError, DataType, Field, Fields, Schema, SchemaRef, TimeU
 use arrow_select::zip::zip;
 use mainstem_plugin::{BadRecord, Datum, Kind, Value};
 use mainstem_sinks::{DatabaseValue, Defaults};
-use mainstem_stdx::OrderedMap;
 
 use super::limits::FIELDS_MAX;
 use super::logical_type::Unit;
@@ -48,7 +49,7 @@ struct Slot<'a> {
 /// Collects the first problem of each row while the columns are built.
 struct Filler<'t> {
     types: Types<'t>,
-    refused: OrderedMap<usize, BadRecord>,
+    refused: BTreeMap<usize, BadRecord>,
     left_out: Option<String>,
     doubts: TimeWarnings,
 }
@@ -86,7 +87,7 @@ pub(crate) fn patched_batch<'a>(
     });
     let mut filler = Filler {
         types,
-        refused: OrderedMap::new(),
+        refused: BTreeMap::new(),
         left_out: None,
         doubts: TimeWarnings::default(),
     };

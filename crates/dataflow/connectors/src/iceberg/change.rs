@@ -1,7 +1,6 @@
 //! Turns a record into a change of a row.
 
 use mainstem_plugin::{BadRecord, Datum, Record, Value};
-use mainstem_stdx::SharedSort;
 
 use super::config::Settings;
 use super::record_columns::RecordColumns;
@@ -118,7 +117,7 @@ impl Change {
             return (!key.value.is_null()).then(|| vec![KEY_COLUMN.to_owned()]);
         }
         let mut names = Vec::from_iter(key.fields().map(|(name, _)| name.to_owned()));
-        names.shared_sort();
+        names.sort();
         (!names.is_empty()).then_some(names)
     }
 

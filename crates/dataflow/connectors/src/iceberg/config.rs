@@ -1,11 +1,11 @@
 //! The options of the Iceberg sink.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mainstem_plugin::OptionType::{Boolean, Choice, Int, List, Password, String as Text};
 use mainstem_plugin::{Config, OptionDef, Problem, Properties};
 use mainstem_sinks::PartitionField;
-use mainstem_stdx::OrderedMap;
 
 use super::catalog::{self, Catalog};
 use super::routes::{self, Routes};
@@ -359,14 +359,14 @@ pub(super) struct Settings {
     pub(super) has_record_columns: bool,
     pub(super) surveyed: Surveyed,
     default_ids: Vec<String>,
-    ids: OrderedMap<String, Vec<String>>,
+    ids: BTreeMap<String, Vec<String>>,
     default_partitions: Vec<PartitionField>,
-    partitions: OrderedMap<String, Vec<PartitionField>>,
+    partitions: BTreeMap<String, Vec<PartitionField>>,
 }
 
 impl Settings {
     pub(super) fn read(config: &Config) -> Result<Self, Problem> {
-        let (mut partitions, mut ids) = (OrderedMap::new(), OrderedMap::new());
+        let (mut partitions, mut ids) = (BTreeMap::new(), BTreeMap::new());
         let list =
             |option: &str| Vec::from_iter(config.list(option).into_iter().map(str::to_owned));
         for (rest, value) in config.with_prefix("iceberg.table") {

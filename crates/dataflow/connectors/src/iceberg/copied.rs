@@ -1,6 +1,6 @@
 //! The sink's tables for `reconcile`. It converts records to their table's columns as a task does.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arrow_array::RecordBatch;
@@ -12,7 +12,6 @@ use mainstem_plugin::{
     Unchecked,
 };
 use mainstem_sinks::{Defaults, FingerprintBuilder, Lake, SinkError};
-use mainstem_stdx::{CollectMap, OrderedMap};
 
 use super::change::{Action, Change};
 use super::config::Settings;
@@ -25,7 +24,7 @@ struct Tables {
     settings: Settings,
     record_columns: RecordColumns,
     /// `None` for a table that doesn't exist.
-    tables: OrderedMap<String, Option<Table>>,
+    tables: BTreeMap<String, Option<Table>>,
     scanned: BTreeSet<String>,
     scan: Option<(String, BoxStream<'static, Result<RecordBatch, SinkError>>)>,
 }
@@ -48,7 +47,7 @@ pub(super) async fn open(context: Context) -> Result<Box<dyn Copied>, Error> {
         lake: settings.catalog.open(&context).await?,
         settings,
         record_columns: RecordColumns::default(),
-        tables: OrderedMap::new(),
+        tables: BTreeMap::new(),
         scanned: BTreeSet::new(),
         scan: None,
     }))
@@ -167,7 +166,7 @@ impl Table {
             let converted = match filled {
                 Ok(filled) => self.printer.prints(&filled.rows, &|_| is_deleted)?,
                 Err(misfits) => {
-                    let (misfits, mut index) = (OrderedMap::from_iter(misfits), 0..);
+                    let (misfits, mut index) = (BTreeMap::from_iter(misfits), 0..);
                     prints.extend(
                         misfits
                             .iter()
@@ -237,6 +236,6 @@ impl Copied for Tables {
         let missing = self.tables.iter().filter(|(_, table)| table.is_none());
         missing
             .map(|(name, _)| (name.clone(), "the table doesn't exist".to_owned()))
-            .collect_map()
+            .collect()
     }
 }

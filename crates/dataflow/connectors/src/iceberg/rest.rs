@@ -10,7 +10,6 @@ use mainstem_plugin::{Files, Properties};
 use mainstem_sinks::{
     CredentialVendor, Loaded, Objects, RemoteCatalog, Signer, Update, read_metadata,
 };
-use mainstem_stdx::CollectMap;
 use reqwest::Client;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -83,7 +82,7 @@ impl Rest {
         }
         let config: ServerConfig = parse(&rest.call(url.as_str(), None).await?)?;
         let layers = [config.defaults, rest.options.properties, config.overrides];
-        rest.options.properties = layers.into_iter().flatten().collect_map();
+        rest.options.properties = layers.into_iter().flatten().collect();
         let vendor = Arc::new(rest.clone());
         rest.objects
             .renew_with(Arc::downgrade(rest.vendor.insert(vendor)));

@@ -1,8 +1,9 @@
 //! Decides which tables get a record.
 
+use std::collections::BTreeMap;
+
 use mainstem_convert::java;
 use mainstem_plugin::{BadRecord, Config, Datum, Problem, Record};
-use mainstem_stdx::OrderedMap;
 use regex::Regex;
 
 use super::change::Change;
@@ -108,8 +109,8 @@ impl Routes {
         &self,
         rows: &[Change],
         refused: &mut Vec<(usize, BadRecord)>,
-    ) -> OrderedMap<String, Vec<usize>> {
-        let mut routed: OrderedMap<String, Vec<usize>> = OrderedMap::new();
+    ) -> BTreeMap<String, Vec<usize>> {
+        let mut routed: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         match self {
             Self::All(tables) => {
                 for table in tables {

@@ -3,10 +3,11 @@
 //! If an update changes a primary key, Debezium deletes the old row and creates a new one. The new row may lack large values that only the old one
 //! has. So if the two events follow each other, the buffer puts a move before the delete.
 
+use std::collections::BTreeMap;
+
 use mainstem_convert::java;
 use mainstem_plugin::{BadRecord, Datum, Origin, Record};
 use mainstem_sinks::{Action, DatabaseValue, RowChange, Table};
-use mainstem_stdx::OrderedMap;
 
 const OLD_KEY: &str = "__debezium.oldkey";
 
@@ -68,7 +69,7 @@ impl Buffer {
     pub(super) fn remove(&mut self, refused: Vec<(usize, BadRecord)>) -> Vec<(Origin, BadRecord)> {
         self.deleted = None;
         // A refused record takes its move along. Otherwise its row would have the new key and the old values.
-        let mut causes = OrderedMap::from_iter(
+        let mut causes = BTreeMap::from_iter(
             refused
                 .into_iter()
                 .map(|(at, cause)| (self.record_of(at), cause)),

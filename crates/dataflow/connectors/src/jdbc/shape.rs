@@ -3,7 +3,6 @@
 use arrow_schema::DataType;
 use mainstem_plugin::{BadRecord, Origin};
 use mainstem_sinks::{DatabaseValue, RowColumn, Table};
-use mainstem_stdx::SharedSort;
 
 use super::cells;
 use super::config::{KeyMode, Settings};
@@ -207,7 +206,7 @@ fn pick<'a>(
         names.extend(from.fields().map(|(name, _)| name));
         if from.schema.is_none() {
             // `{"a":1,"b":2}` and `{"b":2,"a":1}` are the same key.
-            names.shared_sort();
+            names.sort();
         }
     }
     let found =

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use mainstem_plugin::{BadRecord, Config, Datum, Origin, Problem, Record};
-use mainstem_stdx::SharedSort;
 use percent_encoding::percent_encode_byte;
 use rumqttc::PacketType;
 use rumqttc::v5::mqttbytes::QoS;
@@ -153,7 +152,7 @@ impl Outgoing {
     pub fn interrupt(&mut self, cause: &MqttError) {
         let mut sent = Vec::from_iter(std::mem::take(&mut self.in_flight));
         // The newest first. Ids wrap around.
-        sent.shared_sort_by_key(|(id, _)| self.last_id.wrapping_sub(*id));
+        sent.sort_by_key(|(id, _)| self.last_id.wrapping_sub(*id));
         for (_, (mut message, _)) in sent {
             message.strikes += 1;
             if message.strikes < STRIKES_MAX {

@@ -4,9 +4,8 @@
 //! The server has only today's definitions. So each is held until the stream has reached the moment at which it was read. It counts only if
 //! no statement has changed the table on the way there.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use mainstem_stdx::OrderedMap;
 use tokio::time::{Instant, timeout};
 
 use super::ddl::{self, CASCADES, TableDef, TableId};
@@ -28,7 +27,7 @@ pub struct Audit {
     /// Definitions of the server, and the end of its binlog after they were read.
     held: Option<(Definitions, Point)>,
     /// Why a table couldn't be checked. Each turn tries again.
-    unchecked: OrderedMap<TableId, String>,
+    unchecked: BTreeMap<TableId, String>,
     last_table: Option<TableId>,
     is_replica: bool,
 }

@@ -1,9 +1,9 @@
 //! Turns committed changes and copied rows into the records of one batch, and keeps the history in step with them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mainstem_plugin::{Datum, Record, Value};
-use mainstem_stdx::OrderedMap;
 
 use super::binlog::{Operation, Rows, Statement};
 use super::ddl::{self, CASCADES, Catalog, ChangeKind, SchemaChange, TableId};
@@ -38,8 +38,8 @@ pub struct Changes<'a> {
 /// The converters of the tables that have had rows since their last schema change.
 #[derive(Default)]
 pub struct Tables {
-    by_id: OrderedMap<TableId, Table>,
-    by_topic: OrderedMap<Arc<str>, TableId>,
+    by_id: BTreeMap<TableId, Table>,
+    by_topic: BTreeMap<Arc<str>, TableId>,
 }
 
 impl Tables {

@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use mainstem_plugin::{SourceOffset, TopicDrift};
-use mainstem_stdx::CollectSet;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
@@ -196,7 +195,7 @@ impl History {
                 .streamed()
                 .filter(|id| !self.catalog.tables.contains_key(id))
                 .cloned()
-                .collect_set();
+                .collect::<BTreeSet<_>>();
             self.abandon_if(|id| dropped.contains(id));
             return self.changed_parts.extend(0..HISTORY_PARTS);
         };

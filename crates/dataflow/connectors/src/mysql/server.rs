@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mainstem_stdx::CollectMap;
-
 use super::ddl::{self, Catalog, Flavor, TableId, quote};
 use super::error::{CaptureError, Loss, Result, code};
 use super::gtid::GtidSet;
@@ -53,7 +51,7 @@ impl Server {
         let variables = rows
             .into_iter()
             .map(|[name, value]| (name, value))
-            .collect_map();
+            .collect::<BTreeMap<_, _>>();
         let get = |name: &str| variables.get(name).map_or("", String::as_str);
         if let Some((name, expected)) = REQUIRED
             .into_iter()
@@ -89,7 +87,7 @@ impl Server {
             charsets: collations
                 .into_iter()
                 .filter_map(|[id, name]| Some((id.parse().ok()?, name)))
-                .collect_map(),
+                .collect(),
             has_explicit_timestamps: get("explicit_defaults_for_timestamp") == "ON",
             blank: Catalog::new(ddl::Server {
                 flavor: if is_mariadb {

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
 
 use jiff::Timestamp;
-use mainstem_stdx::SharedSort;
 use tokio::time::{Instant, timeout};
 
 use super::changes::Changes;
@@ -82,7 +81,7 @@ impl Snapshot {
         }
         // The interrupted table comes first, and the last table has the last row.
         let interrupted = history.progress.as_ref().map(|progress| &progress.table);
-        plans.shared_sort_by_key(|plan| (Some(&plan.id) != interrupted, plan.has_rows));
+        plans.sort_by_key(|plan| (Some(&plan.id) != interrupted, plan.has_rows));
         Ok(Self {
             point,
             unix_micros: Timestamp::now().as_microsecond(),

@@ -2,9 +2,10 @@
 //!
 //! If a snapshot is ahead of the position, the stream first catches up with it. Then the snapshot is copied, and a new stream starts.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use mainstem_plugin::{Batch, Context, Error, Pending, Record, Source, SourceOffset, TopicDrift};
-use mainstem_stdx::OrderedMap;
 use serde_json::{Map, Value as Json};
 use tokio::time::Instant;
 
@@ -248,7 +249,7 @@ impl Capture {
     /// Adds the records for `tables.topic`.
     async fn describe(&mut self, records: &mut Vec<Record>) -> Result<()> {
         let sql = "SELECT table_schema, table_name, column_name FROM information_schema.columns WHERE RIGHT(collation_name, 4) <> '_bin'";
-        let mut remarks = OrderedMap::<_, Vec<String>>::new();
+        let mut remarks = BTreeMap::<_, Vec<String>>::new();
         for [database, table, column] in self.queries.rows(sql).await? {
             let id = self.server.blank.id(&database, &table).to_string();
             remarks

@@ -11,7 +11,6 @@ mod warnings;
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_plugin::SourceOffset;
-use mainstem_stdx::{CollectMap, CollectSet, SharedSort};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
@@ -182,7 +181,7 @@ impl CapturedTables {
             let drifts = entry.drifts.iter().copied();
             entry.repairing = drifts
                 .filter(|drift| is_whole && entry.can_overwrite(*drift))
-                .collect_set();
+                .collect();
             self.is_changed |= !entry.drifts.is_empty();
         }
     }
@@ -264,7 +263,7 @@ impl CapturedTables {
     /// The storage of the tables that held the captured rows at the last look, by oid.
     pub fn parts(&self) -> BTreeMap<u32, u32> {
         let parts = self.entries.values().flat_map(|entry| &entry.facts.parts);
-        parts.map(|(oid, part)| (*oid, part.storage)).collect_map()
+        parts.map(|(oid, part)| (*oid, part.storage)).collect()
     }
 
     /// Compares the key in the catalog with that of the topic's events, so that a change shows without another event.
@@ -334,7 +333,7 @@ impl CapturedTables {
     fn evict(&mut self) {
         let gone = self.entries.iter().filter(|(_, entry)| entry.is_gone);
         let mut gone = Vec::from_iter(gone.map(|(topic, entry)| (entry.facts.oid, topic.clone())));
-        gone.shared_sort();
+        gone.sort();
         for (_, topic) in gone.iter().rev().skip(GONE_MAX) {
             self.entries.remove(topic);
         }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
-use mainstem_stdx::CollectSet;
 use pgwire_replication::Lsn;
 
 use super::captured_tables::CapturedTables;
@@ -97,7 +96,7 @@ impl Chunks<'_> {
         let running = running
             .split(' ')
             .filter_map(|id| id.parse::<u32>().ok())
-            .collect_set();
+            .collect::<BTreeSet<_>>();
         Ok(!self.stream.recent.iter().any(|id| running.contains(id)))
     }
 

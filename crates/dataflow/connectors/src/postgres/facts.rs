@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_stdx::CollectMap;
 use serde::{Deserialize, Serialize};
 
 use super::catalog::{self, INDEXED, TableEntry};
@@ -93,7 +92,7 @@ pub async fn read(
         .tables
         .iter()
         .map(|table| (table.oid, table))
-        .collect_map();
+        .collect::<BTreeMap<_, _>>();
     captured.retain(|_, table| table.is_captured(settings));
     let unfit = survey.unfit_roots();
     let sql = query(

@@ -7,11 +7,11 @@
 //! | | open | streaming |
 //! | | | the copy has just ended, new tables were just found, or `initial_only` is done |
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use mainstem_plugin::{Batch, Context, Error, Pending, Record, Source, SourceOffset, TopicDrift};
-use mainstem_stdx::OrderedMap;
 use pgwire_replication::Lsn;
 use serde_json::{Map, Value as Json};
 use tokio::time::Instant;
@@ -49,7 +49,7 @@ pub struct Capture {
     drifted: Vec<TopicDrift>,
     descriptions: TableDescriptions,
     /// The tables as they were at their last description, by topic.
-    described: OrderedMap<String, Facts>,
+    described: BTreeMap<String, Facts>,
     /// The snapshot whose tables are described.
     described_snapshot: Option<Lsn>,
     /// True if the list of captured tables may have changed since the last descriptions.
@@ -101,7 +101,7 @@ impl Capture {
             warnings: Warnings::default(),
             drifts: None,
             descriptions: TableDescriptions::default(),
-            described: OrderedMap::new(),
+            described: BTreeMap::new(),
             described_snapshot: None,
             has_new_facts: true,
             last_heartbeat: Instant::now(),

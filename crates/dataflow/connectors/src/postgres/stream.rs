@@ -3,12 +3,11 @@
 //! Invariants: a batch may end anywhere in a transaction, so its size doesn't matter. The batch with the rest ends at the commit.
 //! The slot never passes the stored position.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::ErrorKind;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use mainstem_stdx::OrderedMap;
 use pgwire_replication::Lsn;
 use pgwire_replication::protocol::replication::{PG_EPOCH_MICROS, encode_standby_status_update};
 use tokio::time::Instant;
@@ -33,7 +32,7 @@ const FLUSHED_AT: std::ops::Range<usize> = 9..17;
 #[derive(Default)]
 pub struct Follower {
     /// `None` for a table that isn't captured.
-    pub tables: OrderedMap<u32, Option<Table>>,
+    pub tables: BTreeMap<u32, Option<Table>>,
     /// The position doesn't move past this.
     pub until: Option<Lsn>,
     /// How many changes of the open transaction have arrived. `None` between transactions.

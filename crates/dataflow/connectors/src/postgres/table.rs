@@ -3,7 +3,6 @@
 //! The stream has the names and types of columns as they were at a change. NOT NULL and defaults come from the catalog, which may be newer.
 
 use mainstem_plugin::{Datum, Field, Value};
-use mainstem_stdx::SharedSort;
 
 use super::catalog::{ColumnEntry, TypeEntry};
 use super::error::{CaptureError, Result};
@@ -260,7 +259,7 @@ fn key_columns(
 fn catalog_key(entries: &[ColumnEntry]) -> Vec<usize> {
     let mut key =
         Vec::from_iter((0..entries.len()).filter(|&index| entries[index].key_rank.is_some()));
-    key.shared_sort_by_key(|&index| entries[index].key_rank);
+    key.sort_by_key(|&index| entries[index].key_rank);
     key
 }
 

@@ -12,7 +12,6 @@ use std::sync::Arc;
 use mainstem_plugin::{
     BadRecord, Config, Datum, Origin, Partition, Position, Problem, Record, Schema,
 };
-use mainstem_stdx::{OrderedMap, SharedSort};
 
 use super::error::S3Error;
 use super::format::{Content, Encoder};
@@ -44,7 +43,7 @@ struct Span {
     records: usize,
     bytes: usize,
     /// By directory.
-    files: OrderedMap<String, File>,
+    files: BTreeMap<String, File>,
     /// It has no name, so the system removes it after a crash.
     disk: Option<Arc<std::fs::File>>,
 }
@@ -186,7 +185,7 @@ impl Spans {
     /// Moves the largest spans to the disk until the rest fits.
     pub fn spill(&mut self, memory_max: usize) -> Result<(), S3Error> {
         let mut spans = Vec::from_iter(self.open.values_mut().map(|span| (span.memory(), span)));
-        spans.shared_sort_by_key(|(memory, _)| *memory);
+        spans.sort_by_key(|(memory, _)| *memory);
         let mut total = 0;
         for (memory, span) in spans {
             total += memory;
@@ -207,7 +206,7 @@ impl Spans {
                 .map(|interval| self.partitioner.next_tick(now, interval)),
             records: 0,
             bytes: 0,
-            files: OrderedMap::new(),
+            files: BTreeMap::new(),
             disk: None,
         }
     }

@@ -2,11 +2,10 @@
 //!
 //! Fields are numbered by position. Every struct becomes a message inside the message that uses it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_plugin::{Field, Kind, Schema, logical};
 use mainstem_schema::Violation;
-use mainstem_stdx::OrderedMap;
 
 use super::{ENUM, LOGICAL_NAME, PRECISION, Protobuf, TAG, TYPE, union_name};
 
@@ -55,7 +54,7 @@ struct File<'a> {
 #[derive(Default)]
 struct Scope<'s> {
     nested: String,
-    types: OrderedMap<String, &'s Kind>,
+    types: BTreeMap<String, &'s Kind>,
     /// Numbers that fields bring along from an earlier Protobuf schema.
     tagged: BTreeSet<u32>,
     last_number: u32,

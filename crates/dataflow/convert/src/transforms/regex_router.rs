@@ -1,9 +1,9 @@
 //! Renames topics by a regular expression, which runs once per topic.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mainstem_plugin::{Config, OptionDef, OptionType, Part, Plugin, Problem, Transform};
-use mainstem_stdx::OrderedMap;
 
 use super::{Built, change};
 use crate::java::Replacement;
@@ -30,7 +30,7 @@ pub const PLUGIN: Plugin<dyn Transform> = Plugin {
 
 pub struct Routes {
     rule: Replacement,
-    known: OrderedMap<String, Option<Arc<str>>>,
+    known: BTreeMap<String, Option<Arc<str>>>,
 }
 
 fn new(config: &Config, _: Part) -> Built {
@@ -48,7 +48,7 @@ impl Routes {
     pub fn new(config: &Config, pattern: &str, replacement: &str) -> Result<Self, Problem> {
         Ok(Self {
             rule: Replacement::new(config, pattern, replacement)?,
-            known: OrderedMap::new(),
+            known: BTreeMap::new(),
         })
     }
 

@@ -21,7 +21,6 @@ use std::fmt::Write;
 
 use mainstem_client::Epochs;
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectMap;
 
 use crate::limits::FEW_PARTITIONS;
 use crate::log::{LogTopic, TopicPartition};
@@ -113,7 +112,7 @@ impl Progress {
             let epoch = *self.epochs.get(&place)?;
             Some((place, epoch))
         });
-        epochs.collect_map()
+        epochs.collect()
     }
 
     pub(crate) fn encode(&self) -> String {

@@ -1,12 +1,11 @@
 //! The newest records of the partitions that a group reads. A member reads older records from the log.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use mainstem_client::RecordList;
 use mainstem_protocol::Str;
-use mainstem_stdx::OrderedMap;
 
 use crate::limits::GROUP_CACHE_BYTES;
 use crate::log::TopicPartition;
@@ -39,8 +38,8 @@ impl Chunk {
 #[derive(Debug, Default)]
 pub(super) struct Cache {
     /// Each in the order of its offsets.
-    chunks: OrderedMap<TopicPartition, VecDeque<Chunk>>,
-    by_topic: OrderedMap<Str, usize>,
+    chunks: BTreeMap<TopicPartition, VecDeque<Chunk>>,
+    by_topic: BTreeMap<Str, usize>,
     bytes: usize,
 }
 

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
 use mainstem_protocol::Str;
-use mainstem_stdx::{CollectMap, OrderedMap};
 use tokio::sync::watch;
 
 use super::JobGroup;
@@ -31,9 +30,9 @@ struct Driver<'a, L> {
     /// True if members have records to read that are in no epoch.
     has_unread: bool,
     /// Since when the view of each output has been missing.
-    absent_since: OrderedMap<Str, i64>,
+    absent_since: BTreeMap<Str, i64>,
     /// The members that were busy at the last look, each with its last complete epoch.
-    busy: OrderedMap<Str, Option<u64>>,
+    busy: BTreeMap<Str, Option<u64>>,
     looked_at: i64,
     checkpoint_at: i64,
     committed_at: i64,
@@ -81,7 +80,7 @@ impl JobGroup {
             let index = points.borrow();
             board
                 .schedule
-                .recall_endings(&index.topics_of(&self.0.id).collect_map());
+                .recall_endings(&index.topics_of(&self.0.id).collect());
             board.is_claimed = true;
             board.wake_all();
         });
@@ -95,8 +94,8 @@ impl JobGroup {
             paused: BTreeSet::new(),
             uncut_bytes: 0,
             has_unread: false,
-            absent_since: OrderedMap::new(),
-            busy: OrderedMap::new(),
+            absent_since: BTreeMap::new(),
+            busy: BTreeMap::new(),
             looked_at: log.now(),
             checkpoint_at: log.now(),
             committed_at: 0,

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use mainstem_client::Epochs;
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectMap;
 use tokio::sync::Notify;
 
 use self::read::Cached;
@@ -381,7 +380,7 @@ impl<'a, L: JobLog> Member<'a, L> {
         let found = names.filter_map(|name| board.topics.get_key_value(name));
         found
             .map(|(name, topic)| (name.clone(), topic.clone()))
-            .collect_map()
+            .collect()
     }
 
     /// Why the job waits for others, or may be inconsistent with them.

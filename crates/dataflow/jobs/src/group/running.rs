@@ -8,7 +8,7 @@ use std::time::Duration;
 use mainstem_access::{Grant, Operation, Permissions, Resource};
 use mainstem_client::SharedConnections;
 use mainstem_protocol::Str;
-use mainstem_stdx::{OrderedMap, lock};
+use mainstem_stdx::lock;
 use tokio::sync::watch;
 
 use super::{JobGroup, Roster};
@@ -53,7 +53,7 @@ pub(crate) struct Groups(Mutex<Known>);
 /// By the id of the group.
 #[derive(Debug, Default)]
 struct Known {
-    running: OrderedMap<Str, Weak<Running>>,
+    running: BTreeMap<Str, Weak<Running>>,
     rosters: BTreeMap<Str, Roster>,
 }
 

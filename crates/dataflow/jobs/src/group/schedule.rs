@@ -14,7 +14,6 @@ mod versions;
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_protocol::Str;
-use mainstem_stdx::{CollectSet, OrderedMap};
 
 pub(super) use self::outputs::Outputs;
 use super::{ExpectedState, Roster};
@@ -115,11 +114,11 @@ enum Source<'a> {
 pub(super) struct Schedule {
     epoch: u64,
     /// The ends of the group's inputs at the newest epoch, each with the epoch since which they hold.
-    cut: OrderedMap<Str, (u64, Vec<i64>)>,
-    nodes: OrderedMap<Str, Node>,
+    cut: BTreeMap<Str, (u64, Vec<i64>)>,
+    nodes: BTreeMap<Str, Node>,
     /// The job that writes each output, and the jobs that read each topic.
-    writers: OrderedMap<Str, Str>,
-    readers: OrderedMap<Str, BTreeSet<Str>>,
+    writers: BTreeMap<Str, Str>,
+    readers: BTreeMap<Str, BTreeSet<Str>>,
     pub(super) outputs: Outputs,
     roster: Roster,
     /// The outputs of views that have completed their last epoch in an earlier run.
@@ -275,7 +274,7 @@ impl Schedule {
     fn drop_stops(&mut self, job: &Str, is_dropped: &dyn Fn(&Stop) -> bool) {
         let node = self.nodes.get_mut(job).expect("only members have stops");
         let dropped = node.stops.extract_if(.., |_, stop| is_dropped(stop));
-        let epochs = dropped.map(|(epoch, _)| epoch).collect_set();
+        let epochs = dropped.map(|(epoch, _)| epoch).collect::<BTreeSet<_>>();
         self.dirty.insert(job.clone());
         let Some(output) = node.output.clone().filter(|_| !epochs.is_empty()) else {
             return;

@@ -13,7 +13,6 @@ use mainstem_client::{
     TransactionOutcome, TransactionalWriter, WriterOptions,
 };
 use mainstem_protocol::{ErrorCode, Str};
-use mainstem_stdx::CollectMap;
 use tokio::sync::watch;
 
 use self::claimed::{Claimed, Published};
@@ -338,14 +337,16 @@ impl JobLog for ClusterLog {
     ) -> Result<BTreeMap<TopicPartition, i64>, LogError> {
         let places = topics.values().flat_map(LogTopic::places);
         let asked = places.map(|place| (stored.get(&place).copied(), place));
-        let asked = asked.map(|(epoch, place)| (place, epoch)).collect_map();
+        let asked = asked
+            .map(|(epoch, place)| (place, epoch))
+            .collect::<BTreeMap<_, _>>();
         let claimed = self.claimed();
         claimed.joined = claimed.cluster.epoch_ends(&asked).await?;
         let known = claimed.joined.iter();
         let known = known.filter(|(place, _)| stored.contains_key(place));
         let mut ends = known
             .map(|(place, it)| (place.clone(), it.end))
-            .collect_map();
+            .collect::<BTreeMap<_, _>>();
         let mut grown = BTreeSet::new();
         for ((topic, partition), end) in &ends {
             if *end < topics[topic].partitions[partition].end {
@@ -388,7 +389,7 @@ impl JobLog for ClusterLog {
                     .lost_from(place.1, *next, stored.get(place).copied())?;
             Some((place.clone(), from))
         });
-        Ok(lost.collect_map())
+        Ok(lost.collect())
     }
 
     async fn recovery(&mut self) -> Result<Recovery, LogError> {
@@ -433,7 +434,7 @@ impl JobLog for ClusterLog {
         let ids = topics.iter();
         self.ids = ids
             .map(|(name, topic)| (name.clone(), topic.id.clone()))
-            .collect_map();
+            .collect();
         let Claimed {
             cluster,
             consumer,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use mainstem_client::{NewRecord, NewTopic, ReadError, Record, RecordList};
 use mainstem_protocol::Str;
-use mainstem_stdx::{CollectMap, lock};
+use mainstem_stdx::lock;
 use tokio::sync::watch;
 
 use super::alarm::pass;
@@ -248,7 +248,7 @@ impl JobLog for MemoryClient {
         let ids = topics.iter();
         self.ids = ids
             .map(|(name, topic)| (name.clone(), topic.id.clone()))
-            .collect_map();
+            .collect();
         self.positions.clone_from(positions);
         self.paused.retain(|place| positions.contains_key(place));
         self.gaps.retain(|place, _| topics.contains_key(&place.0));

@@ -8,7 +8,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_protocol::Str;
-use mainstem_stdx::{CollectMap, OrderedMap};
 
 use super::{PointIndex, TopicVersion, Track};
 use crate::clock::ms;
@@ -26,7 +25,7 @@ pub struct Gate {
     plain: BTreeSet<Str>,
     /// The topics that have a writer.
     gated: BTreeSet<Str>,
-    waits: OrderedMap<Str, Wait>,
+    waits: BTreeMap<Str, Wait>,
     /// The gaps that the limits allow for.
     gaps: PartitionOffsets,
     has_synced: bool,
@@ -359,7 +358,9 @@ impl Gate {
     ) -> (Option<Choice>, Option<Choice>) {
         let cut_of = |versions: Vec<&TopicVersion>| {
             let all = versions.iter().zip(topics);
-            let ends = all.flat_map(|(it, topic)| it.ends_of(topic)).collect_map();
+            let ends = all
+                .flat_map(|(it, topic)| it.ends_of(topic))
+                .collect::<BTreeMap<_, _>>();
             let since = versions.iter().map(|it| it.since).max().unwrap_or(0);
             (ends, versions.iter().all(|it| it.is_exact), since)
         };
@@ -429,6 +430,6 @@ async fn foreign_ends(
             .values()
             .flat_map(LogTopic::ends)
             .filter(is_read)
-            .collect_map()
+            .collect()
     }))
 }

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 
 use mainstem_plugin::{Effect, Error, RowFingerprint, Unchecked};
-use mainstem_stdx::CollectSet;
 
 use super::outcome::{Difference, Kind, ReconcileOutcome};
 use super::tally::{Entry, Side, Table, Tally};
@@ -273,7 +272,7 @@ impl Key {
             let may_be_lost = |row: &Row| row.is_exclusive && row.cell(*column).is_none();
             known.peek().is_some() && known.all(|it| it != cell) && !self.rows().any(may_be_lost)
         };
-        Vec::from_iter(all.map(|it| it.0).filter(differs).collect_set())
+        Vec::from_iter(all.map(|it| it.0).filter(differs).collect())
     }
 
     /// True if the row depends on the order of its partitions. It doesn't if they agree, or set different columns.

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use mainstem_client::when::now_ms;
-use mainstem_stdx::{CollectSet, SharedSort};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,7 +120,11 @@ impl ReconcileOutcome {
         let mut agreed = self.listed.clone();
         match preview {
             Some(shown) if shown.listed.len() as u64 == shown.differences => {
-                let shown = shown.listed.iter().map(Difference::shown).collect_set();
+                let shown = shown
+                    .listed
+                    .iter()
+                    .map(Difference::shown)
+                    .collect::<BTreeSet<_>>();
                 agreed.retain(|it| shown.contains(&it.shown()));
             }
             Some(shown) if shown.differences < self.differences => return None,
@@ -144,7 +147,7 @@ impl ReconcileOutcome {
         }
         self.listed.append(&mut rest);
         self.listed.truncate(listed_max);
-        self.listed.shared_sort();
+        self.listed.sort();
     }
 
     pub(super) fn decide(&mut self) {
@@ -169,7 +172,7 @@ impl ReconcileOutcome {
             .listed
             .iter()
             .map(|it| (&it.table, &it.key))
-            .collect_set();
+            .collect::<BTreeSet<_>>();
         self.listed
             .retain(|it| known.contains(&(&it.table, &it.key)));
         self.in_flight += self.differences - self.listed.len() as u64;

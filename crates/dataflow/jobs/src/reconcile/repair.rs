@@ -3,10 +3,11 @@
 //! Invariant: a repair never overwrites a newer row. It writes first, and then looks for records that have arrived for its keys. If there are
 //! any, it rolls back and leaves those keys to the job. Otherwise it saves what it has replaced in the [`Journal`], and only then commits.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use bytes::Bytes;
 use mainstem_client::{Isolation, OffsetSpec, Record};
 use mainstem_plugin::{Effect, Error, Keys, RowFingerprint};
-use mainstem_stdx::{CollectMap, CollectSet, OrderedMap};
 
 use super::journal::{Journal, Saved, Summary};
 use super::judge::DISPUTED;
@@ -20,7 +21,7 @@ pub(super) const KEEP_CHANGING: &str = "the rows keep changing; try again";
 /// The records that decide each row. In each partition, they have the last value of every column.
 #[derive(Default)]
 struct History {
-    records: OrderedMap<(String, String), Vec<Deciding>>,
+    records: BTreeMap<(String, String), Vec<Deciding>>,
     bytes: usize,
 }
 
@@ -210,7 +211,7 @@ fn supersedes(later: &RowFingerprint, earlier: &RowFingerprint) -> bool {
         _ if is_patch(later) && !is_patch(earlier) => earlier.effect == Effect::Delete,
         Effect::Put if !is_patch(later) => true,
         _ => set(later)
-            .collect_set()
+            .collect::<BTreeSet<_>>()
             .is_superset(&set(earlier).collect()),
     }
 }
@@ -250,7 +251,7 @@ impl History {
         let records = self.records.values().flatten().map(|it| &it.record);
         let sorted = records
             .map(|it| ((&it.topic, it.partition, it.offset), it))
-            .collect_map();
+            .collect::<BTreeMap<_, _>>();
         sorted.into_values().cloned().collect()
     }
 }

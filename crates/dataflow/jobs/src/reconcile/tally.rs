@@ -2,14 +2,13 @@
 //!
 //! Full buckets move to one temporary file, which has no name. So memory doesn't grow with the rows, and a crash leaves no file.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut};
 use mainstem_plugin::{Effect, Error, Heading, RowFingerprint};
-use mainstem_stdx::OrderedMap;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::limits::{BUCKET_BYTES, HEADINGS_MAX, PRINT_BUCKETS};
@@ -77,7 +76,7 @@ pub(super) struct Tally {
     headings: Vec<(usize, Vec<u32>)>,
     numbers: HashMap<Arc<Heading>, u32>,
     last: Option<(Arc<Heading>, u32)>,
-    partitions: OrderedMap<TopicPartition, u32>,
+    partitions: BTreeMap<TopicPartition, u32>,
     buckets: Vec<Bucket>,
     file: Option<File>,
     file_bytes: u64,

@@ -5,9 +5,10 @@
 //!
 //! Small steps have a small limit and a pool of their own, so they never wait for large ones. See [`crate::step`].
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 
-use mainstem_stdx::{OrderedMap, lock};
+use mainstem_stdx::lock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::limits::SMALL_STEPS;
@@ -25,7 +26,7 @@ pub struct StepMemory {
 #[derive(Debug)]
 struct Pool {
     all: Arc<Semaphore>,
-    owners: Mutex<OrderedMap<String, Weak<Semaphore>>>,
+    owners: Mutex<BTreeMap<String, Weak<Semaphore>>>,
     total: usize,
     step: u32,
 }

@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mainstem_client::{Epochs, Record};
-use mainstem_stdx::CollectMap;
 
 use super::cuts::Cuts;
 use super::extent::{CommitRange, bring_forward};
@@ -340,7 +339,9 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
             return Ok(());
         }
         let falls = self.book.inputs().falls.iter();
-        let falls = falls.map(|it| (it.place.clone(), it.stored)).collect_map();
+        let falls = falls
+            .map(|it| (it.place.clone(), it.stored))
+            .collect::<BTreeMap<_, _>>();
         // A resync has dropped the records of these, so no other site has stored them.
         let dropped = log
             .lost(&falls, &Epochs::new())
@@ -349,7 +350,7 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
         let falls = falls.into_iter().filter(|it| !dropped.contains_key(&it.0));
         let topics = falls
             .map(|((topic, partition), next)| (topic, (partition, next)))
-            .collect_map();
+            .collect::<BTreeMap<_, _>>();
         for (topic, (partition, next)) in topics {
             // It has become a mirror since the start, so these are the records of the site that has stored the position.
             if log.is_mirror(&topic).await.map_err(JobError::from)? {

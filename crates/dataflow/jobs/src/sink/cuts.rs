@@ -3,8 +3,9 @@
 //! Usually the limits are within what was read. If the held records fill their memory first, the limits move ahead to the next commit point.
 //! The sink then reads that range and writes it in parts. The log has all of it by then, so the sink doesn't wait for the source meanwhile.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use mainstem_client::Record;
-use mainstem_stdx::{CollectMap, CollectSet};
 
 use crate::limits::HELD_BYTES;
 use crate::log::{JobLog, LogError};
@@ -67,7 +68,7 @@ impl Cuts {
             let limit = limits.get(place).filter(|limit| *limit < next)?;
             Some(((&*place.0, place.1), *limit))
         });
-        let ahead = ahead.collect_map();
+        let ahead = ahead.collect::<BTreeMap<_, _>>();
         if !ahead.is_empty() {
             let is_held = |it: &mut Record| {
                 let limit = ahead.get(&(&*it.topic, it.partition));
@@ -82,7 +83,9 @@ impl Cuts {
         let done = read
             .iter()
             .filter(|it| is_full && Some(it.1) >= limits.get(it.0));
-        let paused = done.map(|(place, _)| place.clone()).collect_set();
+        let paused = done
+            .map(|(place, _)| place.clone())
+            .collect::<BTreeSet<_>>();
         inputs.pause(log, paused);
         Ok(records)
     }

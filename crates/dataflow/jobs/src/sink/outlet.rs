@@ -7,7 +7,6 @@ use std::time::Duration;
 use mainstem_client::Record;
 use mainstem_plugin::{self as plugin, BadRecord, Commit, Error, Origin, Partition};
 use mainstem_protocol::Str;
-use mainstem_stdx::SharedSort;
 
 use super::Refused;
 use super::partitions::Partitions;
@@ -177,7 +176,7 @@ impl Outlet {
             (record.topic.as_str(), record.partition, record.offset)
         }
         if let Some(originals) = &mut self.originals {
-            originals.shared_sort_by(|left, right| place(left).cmp(&place(right)));
+            originals.sort_by(|left, right| place(left).cmp(&place(right)));
         }
         let trace = |(Origin { partition, offset }, cause): (Origin, BadRecord)| {
             let wanted = Record {

@@ -5,18 +5,17 @@ use std::sync::Arc;
 
 use mainstem_plugin::{self as plugin, Partition};
 use mainstem_protocol::Str;
-use mainstem_stdx::OrderedMap;
 
 use crate::clock::progress::InputPosition;
 use crate::log::{LogTopic, TopicPartition};
 
 #[derive(Default)]
-pub struct Partitions(OrderedMap<TopicPartition, Arc<Partition>>);
+pub struct Partitions(BTreeMap<TopicPartition, Arc<Partition>>);
 
 impl Partitions {
     /// All partitions of these topics.
     pub fn of(topics: &BTreeMap<Str, LogTopic>) -> Self {
-        let mut all = OrderedMap::new();
+        let mut all = BTreeMap::new();
         for topic in topics.values() {
             for &index in topic.partitions.keys() {
                 let partition = Partition {

@@ -10,7 +10,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use mainstem_stdx::CollectMap;
 
 use crate::state::JobState;
 
@@ -40,7 +39,7 @@ impl Lines {
         let first = text.find('\n').filter(|_| is_split);
         let (first, lines) = text.split_at(first.map_or(text.len(), |end| end + 1));
         let lines = lines.lines().map(|line| self.split(line));
-        let (mut new, prefix): (BTreeMap<_, _>, _) = (lines.collect_map(), self.prefix());
+        let (mut new, prefix): (BTreeMap<_, _>, _) = (lines.collect(), self.prefix());
         let mut gone = Vec::new();
         for (key, old) in state.scan(&prefix) {
             let name = &key[prefix.len()..];

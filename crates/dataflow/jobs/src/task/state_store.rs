@@ -14,7 +14,6 @@ use std::ops::Range;
 use bytes::Bytes;
 use mainstem_client::{Epochs, NewRecord, NewTopic, Record};
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectMap;
 
 use self::local::Local;
 use self::marker::LocalCopyMarker;
@@ -149,8 +148,8 @@ impl StateStore {
             None => snapshot::find(log, topic).await?,
         };
         self.offsets = range.end.abs_diff(start);
-        let start = [(place.clone(), start)].collect_map();
-        log.assign(&[(topic.name.clone(), topic.clone())].collect_map(), &start);
+        let start = [(place.clone(), start)].collect::<BTreeMap<_, _>>();
+        log.assign(&[(topic.name.clone(), topic.clone())].collect(), &start);
         let (stamp, mut found_at) = (stamp.map(|it| Bytes::from(it.encode())), None);
         while log
             .positions()
@@ -343,7 +342,7 @@ impl StateStore {
             let cause = key.get(CAUSE.len()..).unwrap_or_default();
             (String::from_utf8_lossy(cause).into_owned(), number(count))
         });
-        counts.collect_map()
+        counts.collect()
     }
 
     /// Counts dead letters of the current step.

@@ -6,6 +6,7 @@
 
 mod assign;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,6 @@ use mainstem_client::{
     MemberOptions, Membership,
 };
 use mainstem_protocol::Str;
-use mainstem_stdx::{CollectMap, SharedSort};
 
 pub use assign::assign;
 
@@ -202,7 +202,7 @@ impl Assignor for Everybody {
         let assignments = members
             .iter()
             .map(|member| (member.id.clone(), everybody.clone()))
-            .collect_map();
+            .collect::<BTreeMap<_, _>>();
         Box::pin(std::future::ready(Ok(assignments)))
     }
 }
@@ -217,7 +217,7 @@ fn line(worker: &TeamMember) -> String {
 /// A line for each worker, in order.
 fn encode(members: &[GroupMember]) -> Bytes {
     let mut lines: Vec<&[u8]> = members.iter().map(|member| &member.metadata[..]).collect();
-    lines.shared_sort();
+    lines.sort();
     lines.concat().into()
 }
 

@@ -3,8 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mainstem_stdx::CollectSet;
-
 use super::{AvroKind, Enum, Fixed, Named, Record, Schema, TypeId, split_name};
 use crate::comparison::{Memo, Reasons, at, reason};
 
@@ -148,7 +146,7 @@ fn primitives(reader: &AvroKind, writer: &AvroKind) -> Reasons {
 
 fn enums(reader: &Enum, writer: &Enum) -> Reasons {
     let mut reasons = names(&reader.named, &writer.named);
-    let known: BTreeSet<_> = reader.symbols.iter().collect_set();
+    let known: BTreeSet<_> = reader.symbols.iter().collect();
     let missing: Vec<_> = writer
         .symbols
         .iter()

@@ -1,7 +1,6 @@
 //! Prints a schema byte for byte as Java's `Schema.toString` does. A named type is defined where it
 //! first appears, unless it comes from a reference.
 
-use mainstem_stdx::SharedSort;
 use serde_json::Value;
 
 use super::{AvroKind, AvroType, Field, Logical, Named, Properties, Schema, TypeId, split_name};
@@ -151,7 +150,7 @@ impl Printer<'_> {
     fn put_aliases(&self, object: &mut Properties, aliases: &[String], namespace: &str) {
         let mut aliases: Vec<_> = aliases.iter().collect();
         if self.order == Order::Sorted {
-            aliases.shared_sort();
+            aliases.sort();
         }
         if !aliases.is_empty() {
             put(

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use mainstem_stdx::CollectSet;
 use serde_json::{Value, json};
 
 use super::compatibility::Checker;
@@ -240,7 +239,7 @@ fn keys_of_both<'a>(
         .map(keyword)
         .keys()
         .chain(writer.map(keyword).keys())
-        .collect_set()
+        .collect()
 }
 
 fn names(list: &Value) -> BTreeSet<&str> {
@@ -248,5 +247,5 @@ fn names(list: &Value) -> BTreeSet<&str> {
         .into_iter()
         .flatten()
         .filter_map(Value::as_str)
-        .collect_set()
+        .collect()
 }

@@ -4,8 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use mainstem_stdx::{CollectMap, CollectSet};
-
 use super::Schema;
 use super::model::{Field, Label, MessageId, ProtobufMessage, ProtobufType, WellKnownType};
 use crate::Incompatibility;
@@ -50,7 +48,7 @@ pub(super) fn compare(reader: &Schema, writer: &Schema) -> Vec<Incompatibility> 
 impl Comparison<'_> {
     fn declarations(&mut self, new: &[MessageId], old: &[MessageId]) {
         let (reader, writer) = (self.reader, self.writer);
-        let by_name: BTreeMap<_, _> = new.iter().map(|&id| (&reader[id].name, id)).collect_map();
+        let by_name: BTreeMap<_, _> = new.iter().map(|&id| (&reader[id].name, id)).collect();
         for &id in old
             .iter()
             .filter(|&&id| writer[id].role != WellKnownType::MapEntry)
@@ -75,7 +73,7 @@ impl Comparison<'_> {
                 .iter()
                 .filter_map(|&member| counterpart(old, &new.fields[member]));
             let plain = before.clone().filter(|field| field.oneof.is_none()).count();
-            let oneofs: BTreeSet<_> = before.filter_map(|field| field.oneof).collect_set();
+            let oneofs: BTreeSet<_> = before.filter_map(|field| field.oneof).collect();
             let rule = match plain {
                 2.. => "MULTIPLE_FIELDS_MOVED_TO_ONEOF",
                 _ if plain + oneofs.len() > 1 => "FIELD_MOVED_TO_EXISTING_ONEOF",
@@ -87,7 +85,7 @@ impl Comparison<'_> {
             );
             self.report(rule, &format!("{}/{}", path(new), oneof.name), reason);
         }
-        let names: BTreeSet<_> = new.oneofs.iter().map(|oneof| &oneof.name).collect_set();
+        let names: BTreeSet<_> = new.oneofs.iter().map(|oneof| &oneof.name).collect();
         for oneof in &old.oneofs {
             let members = oneof.members.iter().map(|&member| &old.fields[member]);
             let removed: Vec<_> = members

@@ -4,7 +4,6 @@
 //! trusts its input, so a descriptor from a client is printed and parsed again.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use mainstem_stdx::SharedSort;
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use prost_reflect::prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto};
 use prost_reflect::{DescriptorPool, FileDescriptor};
@@ -175,9 +174,7 @@ fn prepare(scope: &str, message: &mut DescriptorProto) -> Result<(), SchemaError
         .chain(&message.extension)
         .try_for_each(refuse_group)?;
     // Message indexes count declared messages, so the entry types of `map<K, V>` go last.
-    message
-        .nested_type
-        .shared_sort_by_key(text::is_implicit_map_entry);
+    message.nested_type.sort_by_key(text::is_implicit_map_entry);
     message
         .nested_type
         .iter_mut()

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_stdx::SharedSort;
 use prost_reflect::{
     self as reflect, Cardinality, EnumDescriptor, FieldDescriptor, FileDescriptor, Kind,
     MessageDescriptor,
@@ -225,7 +224,7 @@ impl Builder {
 
     fn message(&mut self, source: &MessageDescriptor) -> ProtobufMessage {
         let mut fields: Vec<_> = source.fields().map(|field| self.field(&field)).collect();
-        fields.shared_sort_by_key(|field| field.number);
+        fields.sort_by_key(|field| field.number);
         let mut message = ProtobufMessage {
             name: source.name().to_owned(),
             full_name: source.full_name().to_owned(),

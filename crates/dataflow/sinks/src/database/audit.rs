@@ -11,7 +11,6 @@ use futures::future::BoxFuture;
 use mainstem_plugin::{
     Effect, Heading, RowFingerprint, SavedRows, TargetWriter, Unchecked, UndoCounts,
 };
-use mainstem_stdx::SharedSort;
 
 use super::action::Action;
 use super::cell::DatabaseValue;
@@ -61,7 +60,7 @@ impl Form {
     /// Without a key, the whole row is one.
     fn new(table: &str, names: &[&str], key: &[String]) -> Self {
         let mut all = Vec::from_iter(names.iter().map(|it| (*it).to_owned()).zip(0..));
-        all.shared_sort();
+        all.sort();
         let (key, others): (Vec<_>, Vec<_>) = all
             .into_iter()
             .partition(|(name, _)| key.is_empty() || key.contains(name));

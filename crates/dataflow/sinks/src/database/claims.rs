@@ -3,11 +3,10 @@
 //! Each table that a connector has written has a row there too, with its name as `topic_id`. So others can tell who writes a table, and no sink
 //! needs a further right for that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use mainstem_plugin::{Partition, Position};
-use mainstem_stdx::CollectSet;
 
 use super::action::Action;
 use super::cell::DatabaseValue;
@@ -105,7 +104,7 @@ impl Claims {
         partitions: &[Arc<Partition>],
     ) -> Result<Vec<Position>, SinkError> {
         // Two claims in different orders would deadlock.
-        let partitions = partitions.collect_set();
+        let partitions = partitions.collect::<BTreeSet<_>>();
         let (mut epochs, mut positions) = (BTreeMap::new(), Vec::new());
         let stored = Stored {
             table: &self.table,

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use mainstem_plugin::{SavedRows, UndoCounts};
-use mainstem_stdx::{CollectMap, SharedSort};
 use serde::{Deserialize, Serialize};
 
 use super::cell::{DatabaseValue, Double};
@@ -172,7 +171,7 @@ impl Rows {
                     let image = Image::from_iter(names.zip(row.iter().map(Value::of)));
                     (self.key_of(&image), image)
                 })
-                .collect_map();
+                .collect();
             if found.len() < rows.len() {
                 return Err(SinkError::RepeatedKey { table: table() });
             } else if bytes > SAVED_BYTES_MAX {
@@ -318,7 +317,7 @@ pub(super) async fn restore(
             let rows = Rows::open(driver, table, key).await?;
             kept += plan(driver, &rows, saved, &mut statements).await?;
         }
-        statements.shared_sort_by_key(|it| it.0);
+        statements.sort_by_key(|it| it.0);
         let (all, refused) = (statements.len() as u64, run_all(driver, statements).await?);
         Ok(UndoCounts {
             restored: all - refused,

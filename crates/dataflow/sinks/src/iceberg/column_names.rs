@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use arrow_schema::{DataType, Fields, Schema};
-use mainstem_stdx::CollectSet;
 
 /// The columns of a table, at all levels.
 #[derive(Default)]
@@ -32,7 +31,7 @@ impl ColumnNames {
         let paths = paths(table);
         Self {
             folded: paths.iter().map(|path| fold(path)).collect(),
-            paths: paths.collect_set(),
+            paths: paths.collect(),
         }
     }
 

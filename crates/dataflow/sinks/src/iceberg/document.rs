@@ -3,7 +3,7 @@
 //! Invariant: a commit changes only the parts that its updates name. The iceberg crate drops every field that it doesn't model, such as the refs
 //! of a version 1 table. So a commit edits the stored JSON, and takes only those parts from the crate.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io::{Read, Write};
 use std::sync::Arc;
 
@@ -20,7 +20,6 @@ use iceberg::table::Table;
 use iceberg::{
     Error, ErrorKind, MetadataLocation, Result, Runtime, TableCreation, TableIdent, TableUpdate,
 };
-use mainstem_stdx::CollectSet;
 use serde_json::{Value, json};
 
 use super::snapshot::latest_ms;
@@ -235,9 +234,9 @@ fn merge_list(stored: Value, mut new: Vec<Value>, id: &[&str]) -> Vec<Value> {
     let Value::Array(mut stored) = stored else {
         return new;
     };
-    let wanted = new.iter().map(id).collect_set();
+    let wanted = new.iter().map(id).collect::<BTreeSet<_>>();
     stored.retain(|entry| wanted.contains(&id(entry)));
-    let kept = stored.iter().map(id).collect_set();
+    let kept = stored.iter().map(id).collect::<BTreeSet<_>>();
     new.retain(|entry| !kept.contains(&id(entry)));
     stored.append(&mut new);
     stored

@@ -12,7 +12,7 @@ use iceberg::spec::DataFile;
 use iceberg::table::Table;
 use iceberg::{TableCreation, TableIdent};
 use mainstem_plugin::{Files, Partition, Position};
-use mainstem_stdx::{SharedSort, lock};
+use mainstem_stdx::lock;
 
 use super::edit::{Edit, Kind};
 use super::home::Home;
@@ -217,7 +217,7 @@ impl Lake {
             if let (Home::Remote(remote), []) = (&self.home, &appends[..]) {
                 appends.extend(remote.load().await?.map(|now| Append::empty(&now.table)));
             }
-            appends.shared_sort_by(|a, b| a.table.identifier().cmp(b.table.identifier()));
+            appends.sort_by(|a, b| a.table.identifier().cmp(b.table.identifier()));
             let mut tables = Vec::new();
             for group in appends.chunk_by(|a, b| a.table.identifier() == b.table.identifier()) {
                 let is_idle = matches!(self.home, Home::Local(_))

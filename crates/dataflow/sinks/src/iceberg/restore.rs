@@ -3,11 +3,10 @@
 //! The backup has every commit of the sinks, but not the later commits of other programs. Those are found in the folders of the tables. A metadata
 //! file there doesn't prove that its commit has succeeded, so a sink's table gets a warning if we take one.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use futures::TryStreamExt;
 use iceberg::{NamespaceIdent, TableIdent};
-use mainstem_stdx::{CollectMap, SharedSort};
 use rusqlite::Connection;
 use serde_json::Value;
 
@@ -32,7 +31,7 @@ pub(super) async fn restore(catalog: &SqliteCatalog, backup: &Backup) -> Result<
     let mut present = present
         .iter()
         .map(|row| (name(row), text(row, LOCATION)))
-        .collect_map();
+        .collect::<BTreeMap<_, _>>();
     for row in backup.rows(TABLES) {
         let own = present.remove(&name(row));
         restore_table(catalog, row, own).await?;
@@ -82,7 +81,7 @@ fn raise(
     let mut own = own
         .iter()
         .map(|row| (text(row, key), count(row)))
-        .collect_map();
+        .collect::<BTreeMap<_, _>>();
     for row in backup.rows(table) {
         if own.get(text(row, key)).is_none_or(|own| *own <= count(row)) {
             own.remove(text(row, key));
@@ -149,7 +148,7 @@ async fn newest(catalog: &SqliteCatalog, saved: &str) -> Result<Option<Document>
         None => unless_lasting(listed)?.unwrap_or_default(),
     };
     later.retain(|file| version(&file.location) > Some(first));
-    later.shared_sort_by_key(|file| (version(&file.location), file.modified_ms));
+    later.sort_by_key(|file| (version(&file.location), file.modified_ms));
     let since = known.as_ref().map(|it| latest_ms(&it.metadata));
     let uuid = known.as_ref().map(|it| it.metadata.uuid());
     for file in later.iter().rev() {

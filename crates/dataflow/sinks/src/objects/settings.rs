@@ -1,7 +1,8 @@
 //! The two sources of a store's settings: properties, which a user or a catalog chose, and the environment, which the operator chose.
 
+use std::collections::BTreeMap;
+
 use mainstem_plugin::Properties;
-use mainstem_stdx::CollectMap;
 use reqwest::Url;
 
 use super::{OptionNames, StoreError};
@@ -34,7 +35,7 @@ impl<'a> Settings<'a> {
     pub(super) fn new(properties: &'a Properties, names: &'static OptionNames) -> Self {
         let environment = std::env::vars_os()
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
-            .collect_map();
+            .collect::<BTreeMap<_, _>>();
         Self {
             properties,
             environment,

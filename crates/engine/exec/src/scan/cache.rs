@@ -14,7 +14,7 @@ use datafusion::arrow::array::Array;
 use mainstem_dialect::memory;
 use mainstem_protocol::Str;
 use mainstem_rows::schema::TopicSchema;
-use mainstem_stdx::{SharedSort, lock};
+use mainstem_stdx::lock;
 use mainstem_views::decode::{Block, DecodeErrorCause};
 
 use super::Bounds;
@@ -164,7 +164,7 @@ impl Cache {
             all.push((it.rank(), columns, it.bytes - columns));
             true
         });
-        all.shared_sort_by_key(|it| std::cmp::Reverse(it.0));
+        all.sort_by_key(|it| std::cmp::Reverse(it.0));
         let (mut for_others, mut for_columns) = (self.limit / 8, self.limit / 8 * 7);
         let fits = |room: &mut usize, bytes| room.checked_sub(bytes).map(|it| *room = it).is_some();
         let dropped = all

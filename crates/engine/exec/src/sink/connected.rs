@@ -10,7 +10,6 @@ use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_security::Files;
 use mainstem_security::redact::Secrets;
-use mainstem_stdx::SharedSort;
 use mainstem_views::decode::RowDecoder;
 use mainstem_views::registry::job_error;
 
@@ -159,7 +158,7 @@ impl mainstem_jobs::JobSink for Connected<'_> {
                 rejected.push((at, self.hide(&cause)));
             }
         }
-        rejected.shared_sort_by_key(|(at, _)| *at);
+        rejected.sort_by_key(|(at, _)| *at);
         // A change of the key gives two rows.
         rejected.dedup_by_key(|(at, _)| *at);
         Ok(rejected)
@@ -187,7 +186,7 @@ impl mainstem_jobs::JobSink for Connected<'_> {
         let refused = self.outlet.as_mut().expect(CLAIMED).commit(positions).await;
         let mut refused = refused.map_err(|error| self.without_secrets(error))?;
         // The target may refuse both rows of a changed key.
-        refused.shared_sort_by_key(|(record, _)| (record.partition, record.offset));
+        refused.sort_by_key(|(record, _)| (record.partition, record.offset));
         refused.dedup_by_key(|(record, _)| (record.partition, record.offset));
         let hide = |(record, cause)| (record, self.hide(&cause));
         Ok(refused.into_iter().map(hide).collect())

@@ -12,7 +12,6 @@ use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_security::redact::Secrets;
 use mainstem_sinks::TopicAudit;
-use mainstem_stdx::SharedSort;
 use mainstem_views::decode::RowDecoder;
 
 use super::plan::Plan;
@@ -75,7 +74,7 @@ impl ReconcileEnds for SinkEnds<'_> {
                     *print = Ok(truncate);
                 }
             }
-            prints.shared_sort_by_key(|it| it.0);
+            prints.sort_by_key(|it| it.0);
             Ok(prints)
         })
     }

@@ -11,7 +11,7 @@ use mainstem_rows::schema::TopicSchema;
 use mainstem_security::Files;
 use mainstem_security::redact::Secrets;
 use mainstem_sinks::{LakeForm, LakeMode, WORKER_CREDENTIALS};
-use mainstem_stdx::{CollectMap, HIDDEN};
+use mainstem_stdx::HIDDEN;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::WithOptions;
 
@@ -399,7 +399,7 @@ impl Plan {
         let examples = self.options.iter();
         let examples = examples.map(|(name, value)| (name.clone(), value.with_stand_ins()));
         let invalid = |problem: Problem| SqlError::new(problem.to_string());
-        let config = self.parse(&examples.collect_map()).map_err(invalid)?;
+        let config = self.parse(&examples.collect()).map_err(invalid)?;
         let connector = self.system.connector();
         if let Err(problem) = (connector.check)(&config) {
             let value = self.options.get(&problem.option);

@@ -1,9 +1,10 @@
 //! Whether views that [end together](mainstem_jobs::ExpectedState::Ends) have completed their last epoch.
 
+use std::collections::BTreeMap;
+
 use mainstem_client::{ClientError, Cluster, ClusterOptions};
 use mainstem_jobs::points::Track;
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectMap;
 
 use super::{WriterRole, find, synced_points};
 
@@ -25,7 +26,7 @@ pub async fn last_epoch_of(
     let roles = topics
         .iter()
         .map(|it| (Str::from(*it), WriterRole::Input))
-        .collect_map();
+        .collect::<BTreeMap<_, _>>();
     let found = find(cluster, &roles).await?;
     let Ok(points) = synced_points(own).await else {
         return Ok(LastEpoch::Inexact);

@@ -9,7 +9,6 @@ use mainstem_jobs::limits::PARTIAL_WAIT;
 use mainstem_jobs::points::{PointIndex, Track};
 use mainstem_jobs::{LogTopic, PartitionOffsets};
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectMap;
 
 use super::{NoSnapshotReason, WriterRole, covers, raise};
 
@@ -62,7 +61,10 @@ impl<'a> Search<'a> {
         index: &PointIndex,
         now: i64,
     ) -> Self {
-        let stable = topics.iter().flat_map(LogTopic::ends).collect_map();
+        let stable = topics
+            .iter()
+            .flat_map(LogTopic::ends)
+            .collect::<BTreeMap<_, _>>();
         let (mut floors, mut published) = (stable.clone(), stable.clone());
         let (mut partial, mut abandoned) = (BTreeSet::new(), BTreeSet::new());
         for topic in &topics {
@@ -83,7 +85,7 @@ impl<'a> Search<'a> {
         }
         Self {
             roles,
-            topics: (topics.into_iter().map(|it| (it.name.clone(), it))).collect_map(),
+            topics: (topics.into_iter().map(|it| (it.name.clone(), it))).collect(),
             stable,
             log_ends: None,
             floors,
@@ -246,7 +248,7 @@ impl<'a> Search<'a> {
         PointIndex::common(tracks).map(|versions| {
             let all = versions.iter().zip(party.tracks.keys());
             let ends = all.flat_map(|(version, name)| version.ends_of(&self.topics[*name]));
-            (ends.collect_map(), versions.iter().all(|it| it.is_exact))
+            (ends.collect(), versions.iter().all(|it| it.is_exact))
         })
     }
 
@@ -309,5 +311,5 @@ impl<'a> Search<'a> {
 /// The offsets of a party's topics.
 fn of(party: &Party, all: &PartitionOffsets) -> PartitionOffsets {
     let own = (all.iter()).filter(|(place, _)| party.tracks.contains_key(&place.0));
-    own.map(|(place, end)| (place.clone(), *end)).collect_map()
+    own.map(|(place, end)| (place.clone(), *end)).collect()
 }

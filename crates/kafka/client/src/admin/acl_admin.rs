@@ -8,7 +8,6 @@ use mainstem_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use mainstem_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use mainstem_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 use mainstem_protocol::{ErrorCode, Str};
-use mainstem_stdx::SharedSort;
 
 use crate::admin::check;
 use crate::{ClientError, Cluster};
@@ -38,7 +37,7 @@ impl Cluster {
             ClientError::refused(WHAT, ErrorCode::UnsupportedVersion, Some(message))
         };
         let mut acls = acls.collect::<Option<Vec<_>>>().ok_or_else(unknown)?;
-        acls.shared_sort();
+        acls.sort();
         Ok(acls)
     }
 

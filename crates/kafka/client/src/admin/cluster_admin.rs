@@ -17,7 +17,6 @@ use mainstem_protocol::messages::{
     IncrementalAlterConfigsRequest, UpdateFeaturesRequest, describe_quorum_request,
     update_features_request,
 };
-use mainstem_stdx::SharedSort;
 
 use crate::admin::{ConfigChange, check};
 use crate::connection::Connection;
@@ -147,7 +146,7 @@ impl ClusterDetail {
         let unfenced = self.nodes.iter().map(|node| (node, false));
         let fenced = self.fenced.iter().map(|node| (node, true));
         let mut all: Vec<_> = unfenced.chain(fenced).collect();
-        all.shared_sort_by_key(|(node, _)| node.id);
+        all.sort_by_key(|(node, _)| node.id);
         all
     }
 }
@@ -450,7 +449,7 @@ impl Cluster {
         };
         check("the quorum", log.error_code, None)?;
         let mut voters: Vec<_> = log.current_voters.iter().map(|it| it.replica_id).collect();
-        voters.shared_sort();
+        voters.sort();
         Ok(QuorumDetail {
             leader: Some(log.leader_id),
             epoch: Some(log.leader_epoch),

@@ -10,7 +10,6 @@ use mainstem_protocol::messages::DescribeConfigsRequest;
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use mainstem_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use mainstem_protocol::{ErrorCode, Str};
-use mainstem_stdx::CollectMap;
 
 use crate::admin::TOPIC;
 use crate::cluster::retry;
@@ -72,7 +71,7 @@ impl TopicOrigin {
             id: words.next()?.to_owned(),
             lineage: words.next()?.to_owned(),
             is_mirror: words.next()? != "open",
-            opened_at: opened_at.collect_map(),
+            opened_at: opened_at.collect(),
         })
     }
 }

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use mainstem_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
-use mainstem_stdx::SharedSort;
 
 use crate::admin::check;
 use crate::{ClientError, Cluster};
@@ -46,9 +45,7 @@ impl Cluster {
                 value: limit.value,
             }));
         }
-        quotas.shared_sort_by(|left, right| {
-            (&left.entity, &left.key).cmp(&(&right.entity, &right.key))
-        });
+        quotas.sort_by(|left, right| (&left.entity, &left.key).cmp(&(&right.entity, &right.key)));
         Ok(quotas)
     }
 

@@ -12,7 +12,7 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::{ErrorCode, Str};
 use mainstem_security::sasl::limits::ITERATIONS_MIN;
 use mainstem_security::sasl::{Mechanism, SaltedPassword, ScramHash};
-use mainstem_stdx::{Secret, SharedSort};
+use mainstem_stdx::Secret;
 
 use crate::admin::check;
 use crate::{ClientError, Cluster};
@@ -60,11 +60,11 @@ impl Cluster {
             let infos = result.credential_infos.iter();
             let mechanisms = infos.filter_map(|info| ScramHash::from_code(info.mechanism));
             let mut mechanisms: Vec<_> = mechanisms.collect();
-            mechanisms.shared_sort();
+            mechanisms.sort();
             let name = result.user.into();
             users.push(UserDetail { name, mechanisms });
         }
-        users.shared_sort_by(|left, right| left.name.cmp(&right.name));
+        users.sort_by(|left, right| left.name.cmp(&right.name));
         Ok(users)
     }
 
@@ -106,7 +106,7 @@ impl Cluster {
     fn own_mechanism_last(&self, hashes: &[ScramHash]) -> Vec<ScramHash> {
         let own = self.security().login().map(|login| login.mechanism());
         let mut hashes = hashes.to_vec();
-        hashes.shared_sort_by_key(|hash| own == Some(Mechanism::Scram(*hash)));
+        hashes.sort_by_key(|hash| own == Some(Mechanism::Scram(*hash)));
         hashes
     }
 

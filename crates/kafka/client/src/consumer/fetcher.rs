@@ -3,7 +3,7 @@
 //! Each leader has at most one Fetch in flight, for all partitions that the queue has room for. If a Fetch finds nothing, the next one may
 //! be parked for long. Only closing its connection ends it early.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,6 @@ use mainstem_protocol::batch::batches;
 use mainstem_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use mainstem_protocol::messages::{FetchRequest, FetchResponse};
 use mainstem_protocol::{ErrorCode, RecordBatches, Str};
-use mainstem_stdx::OrderedMap;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
@@ -37,9 +36,9 @@ enum Done {
 struct InFlight {
     leaders: BTreeSet<i32>,
     /// The leaders whose Fetch waits for long. Dropping the sender interrupts it.
-    parked: OrderedMap<i32, oneshot::Sender<()>>,
+    parked: BTreeMap<i32, oneshot::Sender<()>>,
     /// The latest Fetch to each leader, if fetches may be parked.
-    latest: OrderedMap<i32, Vec<Want>>,
+    latest: BTreeMap<i32, Vec<Want>>,
     topics: BTreeSet<Str>,
     resets: BTreeSet<Place>,
 }
@@ -121,7 +120,7 @@ fn start(
     let full = plan.full.iter();
     let full = full.filter_map(|(topic, partition)| shared.cluster.known_leader(topic, *partition));
     let full: BTreeSet<i32> = full.collect();
-    let mut by_leader: OrderedMap<i32, Vec<Want>> = OrderedMap::new();
+    let mut by_leader: BTreeMap<i32, Vec<Want>> = BTreeMap::new();
     let mut by_topic: HashMap<Str, Vec<Want>> = HashMap::new();
     for want in plan.wants {
         let (topic, partition) = &want.place;
@@ -256,7 +255,7 @@ async fn check_epochs(
     wants: &[Want],
     response: &mut FetchResponse,
 ) -> Result<(), ClientError> {
-    let by_place = OrderedMap::from_iter(wants.iter().map(|it| ((&*it.place.0, it.place.1), it)));
+    let by_place = BTreeMap::from_iter(wants.iter().map(|it| ((&*it.place.0, it.place.1), it)));
     let (mut asked, mut doubted) = (Vec::new(), Vec::new());
     for topic in &mut response.responses {
         for data in &mut topic.partitions {
@@ -300,7 +299,7 @@ fn take(
             return Vec::new();
         }
     };
-    let mut wants: OrderedMap<Place, Want> = wants
+    let mut wants: BTreeMap<Place, Want> = wants
         .into_iter()
         .map(|want| (want.place.clone(), want))
         .collect();

@@ -6,14 +6,13 @@
 //! - A response that belongs to an earlier assignment or seek is dropped. So is the second response for one offset: after an election,
 //!   the old leader and the new one may both have a Fetch in flight.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use mainstem_protocol::batch::{BatchError, BatchHeader, batches};
 use mainstem_protocol::messages::fetch_response::PartitionData;
 use mainstem_protocol::{ErrorCode, RecordBatches};
-use mainstem_stdx::OrderedMap;
 
 use super::chunk::Chunk;
 use super::{ConsumerOptions, Place, ReadError};
@@ -69,7 +68,7 @@ pub(super) struct State {
     max_wait: Duration,
     /// The same for an unknown topic. A leader may learn of a new topic later than the consumer does.
     pub(super) metadata_lag: Duration,
-    partitions: OrderedMap<Place, Partition>,
+    partitions: BTreeMap<Place, Partition>,
     queue: VecDeque<Chunk>,
     versions: u64,
     /// Nothing is fetched before the caller reads, so that the first request names all partitions.
@@ -90,7 +89,7 @@ impl State {
             options,
             max_wait,
             metadata_lag: Duration::ZERO,
-            partitions: OrderedMap::new(),
+            partitions: BTreeMap::new(),
             queue: VecDeque::new(),
             versions: 0,
             has_started: false,

@@ -17,7 +17,6 @@ use mainstem_protocol::messages::{
 };
 use mainstem_protocol::records::decode_versioned;
 use mainstem_protocol::{ErrorCode, Request, Str};
-use mainstem_stdx::CollectMap;
 
 use crate::admin::check;
 use crate::cluster::coordinator::Coordinator;
@@ -232,7 +231,7 @@ impl Cluster {
     ) -> Result<(BTreeMap<(Str, i32), i64>, Epochs), ClientError> {
         let (commits, epochs) = self.commits(group, require_stable).await?;
         let offsets = commits.into_iter().map(|(place, it)| (place, it.0));
-        Ok((offsets.collect_map(), epochs))
+        Ok((offsets.collect(), epochs))
     }
 
     async fn fetch_commits(
@@ -328,7 +327,7 @@ impl Cluster {
         let with_text = |(place, offset): (&(Str, i32), &i64)| {
             (place.clone(), (*offset, Str::from_static(text)))
         };
-        let commits = offsets.iter().map(with_text).collect_map();
+        let commits = offsets.iter().map(with_text).collect::<BTreeMap<_, _>>();
         self.commit_in_parts(member, &commits, epochs).await
     }
 

@@ -1,10 +1,10 @@
 //! Transactions whose writers were dropped. Each holds back the readers of its partitions until it times out, unless somebody aborts it.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use mainstem_protocol::Str;
-use mainstem_stdx::OrderedMap;
 
 use super::requests::{claim, is_fenced};
 use super::{Phase, TransactionalWriter};
@@ -19,7 +19,7 @@ thread_local! {
 
 /// Transactions that may still be open, by transactional id.
 #[derive(Debug, Default)]
-pub struct AbandonedTransactions(OrderedMap<Str, Left>);
+pub struct AbandonedTransactions(BTreeMap<Str, Left>);
 
 #[derive(Debug)]
 struct Left {

@@ -6,7 +6,6 @@ use std::time::Duration;
 use mainstem_backup::RetentionPolicy;
 use mainstem_metadata::config::ConfigError;
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectMap;
 use mainstem_storage::LogConfig;
 
 use super::{BrokerProperties, topic_value};
@@ -60,7 +59,7 @@ impl BrokerProperties {
                     value.to_owned(),
                 ))
             })
-            .collect_map()
+            .collect()
     }
 }
 

@@ -8,7 +8,6 @@ use mainstem_metadata::config::{
     BrokerConfig, ConfigError, ValueType, broker_config, check_broker_together, check_broker_value,
     check_type, cluster, own_properties,
 };
-use mainstem_stdx::OrderedMap;
 
 use mainstem_protocol::Str;
 use mainstem_security::providers::{PROVIDERS, Providers, Unresolved, placeholders};
@@ -46,7 +45,7 @@ const RECORD_VALIDATION: &str = "record.validation";
 pub struct BrokerProperties {
     given: BTreeMap<String, String>,
     /// Values with placeholders. Only the file and the options have them, so no client can make the node read a file or a variable.
-    indirect: OrderedMap<String, Indirect>,
+    indirect: BTreeMap<String, Indirect>,
     warnings: Vec<String>,
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_security::sasl::{JaasError, JaasModule, Mechanism};
-use mainstem_stdx::{CollectMap, Secret};
+use mainstem_stdx::Secret;
 use mainstem_web::oidc::Verifier;
 
 use super::listeners::words;
@@ -78,7 +78,7 @@ impl SaslSettings {
             }
             if let Some(module) = jaas.filter(|_| mechanism == Mechanism::Plain) {
                 let owned = |(user, password): (&str, &Secret)| (user.to_owned(), password.clone());
-                settings.listed_users = module.users().map(owned).collect_map();
+                settings.listed_users = module.users().map(owned).collect();
             }
             let session_max = millis(source.of_mechanism(mechanism, "connections.max.reauth.ms"));
             let session_max = session_max.filter(|time| !time.is_zero());

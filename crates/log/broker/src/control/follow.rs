@@ -15,7 +15,7 @@ use mainstem_metadata::health::{self, ControllerEvent};
 use mainstem_metadata::{Changed, ConfigResource, MetadataImage, TopicImage};
 use mainstem_protocol::Uuid;
 use mainstem_replication::Assignment;
-use mainstem_stdx::{CollectSet, SharedSort, in_parallel};
+use mainstem_stdx::in_parallel;
 use mainstem_storage::RecoveryRepair;
 
 use super::recoveries::configure_mirror;
@@ -95,7 +95,7 @@ impl Applier {
             .iter()
             .chain(&changed.topics)
             .copied()
-            .collect_set();
+            .collect::<BTreeSet<_>>();
         self.truncate_mirrors(image, &touched);
         let has_new_roles = self.assign_roles(image, &affected);
         self.skip_used_offsets(image, &touched);
@@ -294,7 +294,7 @@ impl Applier {
             open.push(Arc::new(partition));
         }
         self.configure_partitions(image, &properties, topic, &open[known..]);
-        open.shared_sort_by_key(|partition| partition.index);
+        open.sort_by_key(|partition| partition.index);
         self.partitions.put(&topic.name, topic.id, open);
         Ok(repairs)
     }

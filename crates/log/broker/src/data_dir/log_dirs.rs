@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex};
 
 use mainstem_access::own_names::{METADATA_DIR, METADATA_TOPIC, is_own_folder};
 use mainstem_protocol::Uuid;
-use mainstem_stdx::{CollectMap, OrderedMap, lock};
+use mainstem_stdx::lock;
 use mainstem_storage::disk::{DirectoryEntry, Disk, is_disk_full, is_no_descriptor};
 use mainstem_storage::journal::LogId;
 use mainstem_storage::log_dir::{
@@ -59,7 +59,7 @@ pub(crate) struct LogDirs {
     is_synced: AtomicBool,
     /// True on a member of a cluster. Other replicas can replace its logs, so it keeps what it cuts, and starts without a log that it can't open.
     is_replicated: bool,
-    unopened: Mutex<OrderedMap<(String, i32), unopened::Unopened>>,
+    unopened: Mutex<BTreeMap<(String, i32), unopened::Unopened>>,
     /// False if no folder of a corrupt log is left.
     may_have_damaged: AtomicBool,
     has_started: AtomicBool,
@@ -204,7 +204,7 @@ impl LogDirs {
             Ok(entries
                 .into_iter()
                 .map(|(topic, index, offset)| ((topic, index), offset))
-                .collect_map())
+                .collect())
         };
         let recovery_points = offsets(file::RECOVERY_POINTS)?;
         let log_starts = offsets(file::LOG_STARTS)?;

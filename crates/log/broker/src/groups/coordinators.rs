@@ -25,6 +25,7 @@ pub(crate) use markers::Committing;
 pub(crate) use share_states::{ShareStates, StateRequest};
 pub(crate) use transactions::TransactionCoordinator;
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Debug;
 use std::pin::Pin;
@@ -37,7 +38,7 @@ use mainstem_metadata::MetadataImage;
 use mainstem_protocol::batch::{RecordRef, Records};
 use mainstem_protocol::hash::partition_of_coordinator;
 use mainstem_protocol::{ErrorCode, Uuid};
-use mainstem_stdx::{OrderedMap, lock};
+use mainstem_stdx::lock;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::AbortHandle;
@@ -243,7 +244,7 @@ pub(crate) struct Coordinator<M: Machine> {
     loading: Offload,
     settings: M::Settings,
     tools: M::Tools,
-    shards: Mutex<OrderedMap<i32, Started<M>>>,
+    shards: Mutex<BTreeMap<i32, Started<M>>>,
 }
 
 impl<M: Machine> Debug for Coordinator<M> {

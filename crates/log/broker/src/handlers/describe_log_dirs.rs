@@ -7,7 +7,6 @@ use mainstem_protocol::messages::describe_log_dirs_response::{
 };
 use mainstem_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use mainstem_protocol::{ErrorCode, Str};
-use mainstem_stdx::SharedSort;
 
 use crate::handlers::context::{RequestContext, Staged};
 
@@ -52,7 +51,7 @@ async fn described(
         }
     }
     let topics = topics.into_iter().map(|(name, mut partitions)| {
-        partitions.shared_sort_by_key(|partition| partition.partition_index);
+        partitions.sort_by_key(|partition| partition.partition_index);
         DescribeLogDirsTopic { name, partitions }
     });
     let topics = topics.collect();

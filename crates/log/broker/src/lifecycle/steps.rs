@@ -17,7 +17,6 @@ use mainstem_metadata::control::{
 use mainstem_metadata::{BrokerEndpoint, Changed, MetadataImage, backup};
 use mainstem_protocol::Uuid;
 use mainstem_protocol::messages::MetadataRecord;
-use mainstem_stdx::CollectSet;
 use mainstem_stdx::in_parallel;
 use mainstem_storage::RecoveryRepair;
 use mainstem_web::HttpAuthenticator;
@@ -181,7 +180,7 @@ pub(super) fn open_partitions(
         applier.start_partitions(&image, topic)
     })?;
     if !applier.deployment.is_member() {
-        let ids = topics.iter().map(|it| it.id).collect_set();
+        let ids = topics.iter().map(|it| it.id).collect::<BTreeSet<_>>();
         applier.truncate_mirrors(&image, &ids);
         applier.skip_used_offsets(&image, &ids);
     }

@@ -48,7 +48,7 @@ use mainstem_metadata::config::Contract;
 use mainstem_metadata::mirror::MirrorPhase;
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 use mainstem_replication::{Checkpoint, LocalReplica};
-use mainstem_stdx::{CollectSet, OffsetWaiters, lock};
+use mainstem_stdx::{OffsetWaiters, lock};
 use mainstem_storage::{AppendError, Failure, Log, LogConfig, LogError, ProducerEntry};
 use tokio::sync::Notify;
 
@@ -171,7 +171,7 @@ impl Partition {
             ReplicaStart::Alone { leader_epoch } => leader_epoch,
             ReplicaStart::Idle { .. } => NOT_LED,
         };
-        let suspects = log.damaged_at().into_iter().collect_set();
+        let suspects = log.damaged_at().into_iter().collect::<BTreeSet<_>>();
         queue
             .has_suspects
             .fetch_or(!suspects.is_empty(), Ordering::Release);

@@ -2,18 +2,18 @@
 //!
 //! Heartbeats read this and no partition, because a hanging disk may hold a partition's lock.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use mainstem_metadata::control::{LogEnd, ReplicaReport};
-use mainstem_stdx::{OrderedMap, lock};
+use mainstem_stdx::lock;
 use tokio::sync::Notify;
 
 use super::partition::PartitionId;
 
 #[derive(Debug, Default)]
 pub(crate) struct Reports {
-    by_partition: Mutex<OrderedMap<PartitionId, ReplicaReport>>,
+    by_partition: Mutex<BTreeMap<PartitionId, ReplicaReport>>,
     /// Replicas that work, but whose last check has found damage that it couldn't repair.
     damaged: Mutex<BTreeSet<PartitionId>>,
     /// Notified of a new report, because an election may wait for it.

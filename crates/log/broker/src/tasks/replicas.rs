@@ -15,7 +15,6 @@ mod session;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mainstem_stdx::SharedSort;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -50,7 +49,7 @@ fn other_replicas(node: &Node, partition: &Partition) -> Vec<i32> {
     };
     let mut others = state.replicas.clone();
     others.retain(|id| *id != node.node_id);
-    others.shared_sort_by_key(|id| !state.isr.contains(id));
+    others.sort_by_key(|id| !state.isr.contains(id));
     others
 }
 

@@ -17,7 +17,6 @@ use mainstem_client::{
 use mainstem_metadata::{ConfigResource, TopicImage};
 use mainstem_protocol::Str;
 use mainstem_protocol::batch::{BatchBuilder, BatchError, BatchOptions, Records};
-use mainstem_stdx::CollectMap;
 use serde_json::json;
 
 use crate::cli::Global;
@@ -155,7 +154,7 @@ fn plan(
         .flat_map(|it| it.iter());
     let mut own = own
         .map(|(name, value)| (name.to_string(), value.to_string()))
-        .collect_map();
+        .collect::<BTreeMap<_, _>>();
     // A contract and a table belong to the old name.
     for (property, _) in own.extract_if(.., |it, _| {
         topic.name != name && it.starts_with("mainstem.")

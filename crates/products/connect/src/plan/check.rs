@@ -1,11 +1,13 @@
 //! Checks a configuration against the tables of all plugins that it names, and collects every problem.
 
+use std::collections::BTreeMap;
+
 use mainstem_convert::{CONVERTERS, PREDICATES, TRANSFORMS};
 use mainstem_plugin::{
     Config, Connector, Converter, Direction, Guarantee, OptionDef, OptionType, Part, Plugin,
     Problem, Properties,
 };
-use mainstem_stdx::{OrderedMap, nearest};
+use mainstem_stdx::nearest;
 use regex::Regex;
 
 use super::secrets::{HIDDEN, Secrets, has_unknown_provider};
@@ -363,7 +365,7 @@ impl Checker<'_> {
     fn transforms(&mut self) -> Option<Vec<Step>> {
         let transforms = self.stages("Transforms", options::TRANSFORM, TRANSFORMS);
         let predicates = self.stages("Predicates", options::PREDICATE, PREDICATES)?;
-        let predicates: OrderedMap<_, _> = predicates
+        let predicates: BTreeMap<_, _> = predicates
             .into_iter()
             .map(|(name, _, chosen)| (name, chosen))
             .collect();

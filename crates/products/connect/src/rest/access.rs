@@ -13,7 +13,6 @@ use axum::routing::MethodRouter;
 use mainstem_access::{AuditAction, Operation, Permissions, Resource};
 use mainstem_plugin::{OptionType, Properties};
 use mainstem_security::redact::heuristics;
-use mainstem_stdx::CollectMap;
 use mainstem_web::ApiError;
 use serde_json::json;
 
@@ -188,6 +187,6 @@ impl Call {
             };
             (option.clone(), shown.to_owned())
         };
-        properties.iter().map(show).collect_map()
+        properties.iter().map(show).collect()
     }
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use mainstem_convert::{CONVERTERS, PREDICATES, TRANSFORMS};
 use mainstem_plugin::{OptionDef, OptionType, Problem, Properties};
-use mainstem_stdx::SharedSort;
 use mainstem_web::{Json, Path, Query};
 use serde_json::{Value, json};
 
@@ -22,7 +21,7 @@ pub(super) async fn list(call: Call, query: Query) -> Json<Value> {
     let mut all: Vec<_> = connectors
         .map(|connector| (classes::kind(connector), connector.class.to_owned()))
         .collect();
-    all.shared_sort();
+    all.sort();
     if query.get("connectorsOnly").is_some() && !query.flag("connectorsOnly") {
         let others = [
             ("transformation", classes::names(TRANSFORMS)),

@@ -2,7 +2,6 @@
 
 use mainstem_jobs::background;
 use mainstem_plugin::Finding;
-use mainstem_stdx::CollectMap;
 use mainstem_web::Json;
 use serde_json::json;
 use tokio::runtime::Handle;
@@ -33,7 +32,7 @@ pub(super) async fn run(call: Call, Json(given): Json<Given>) -> Reply {
         .await
         .map_err(|cause| RequestError::Trial(std::io::Error::other(cause)))??;
     let problem =
-        |finding: Finding| json!({"message": finding.message, "fix": finding.fix.collect_map()});
+        |finding: Finding| json!({"message": finding.message, "fix": finding.fix.collect()});
     let problems: Vec<_> = report.findings.into_iter().map(problem).collect();
     Ok(Json(
         json!({"records": report.records, "problems": problems, "notes": report.notes}),

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use mainstem_jobs::{InputPosition, JobLog, Outlet, TopicPartition};
 use mainstem_plugin::{Direction, SourceOffset};
-use mainstem_stdx::CollectMap;
 
 use super::inputs::find_inputs;
 pub(crate) use super::inputs::partition_key;
@@ -82,7 +81,7 @@ async fn move_sink(
         Alteration::Sink(changes) => changes
             .iter()
             .map(|(place, next)| (place.clone(), next.unwrap_or(UNSET)))
-            .collect_map(),
+            .collect(),
         _ => topics
             .values()
             .flat_map(|topic| {
@@ -92,7 +91,7 @@ async fn move_sink(
                     .map(|index| (topic.name.clone(), *index))
             })
             .map(|place| (place, UNSET))
-            .collect_map(),
+            .collect(),
     };
     let mut positions = Vec::new();
     for (place, &next) in &moved {
@@ -125,7 +124,7 @@ async fn move_sink(
             .await?
             .into_keys()
             .map(|place| (place, UNSET))
-            .collect_map();
+            .collect();
     }
     if !moved.is_empty() {
         log.publish(&group, &moved).await?;

@@ -1,8 +1,9 @@
 //! The functions that the transforms of a task call, and the count of their calls.
 
+use std::collections::BTreeMap;
+
 use mainstem_jobs::{CallUsage, JobError, JobLog, PendingCalls};
 use mainstem_plugin::{Call, Context, Error, Function};
-use mainstem_stdx::OrderedMap;
 
 use super::outbox::Outbox;
 use super::stages::Stages;
@@ -20,7 +21,7 @@ pub(super) struct Calls<'a> {
     task: &'a Task,
     counts: Offsets,
     /// By the index of the transform.
-    functions: OrderedMap<usize, Called>,
+    functions: BTreeMap<usize, Called>,
 }
 
 struct Called {
@@ -37,7 +38,7 @@ impl<'a> Calls<'a> {
         counts: Offsets,
     ) -> Result<Self, Error> {
         lock(&task.answers).note_start();
-        let (mut functions, stored) = (OrderedMap::new(), counts.all());
+        let (mut functions, stored) = (BTreeMap::new(), counts.all());
         for (at, step) in task.plan.transforms.iter().enumerate() {
             let Some(caller) = stages.caller(at) else {
                 continue;

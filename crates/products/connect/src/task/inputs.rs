@@ -14,7 +14,6 @@ use mainstem_jobs::{
 };
 use mainstem_protocol::Str;
 use mainstem_protocol::hash::murmur2;
-use mainstem_stdx::{CollectSet, OrderedMap};
 use serde_json::Value as Json;
 
 use super::letters::Rejection;
@@ -46,7 +45,7 @@ impl Mark {
             .filter_map(|offset| offset.parse().ok());
         Self {
             topic_id: text("topic_id").to_owned(),
-            letters: letters.collect_set(),
+            letters: letters.collect(),
             extent: CommitRange::parse(text("extent")),
             is_kept: stored.contains_key("in_target"),
             loss: Some(text("loss").to_owned()).filter(|it| !it.is_empty()),
@@ -152,7 +151,7 @@ pub(super) struct Marks<'a> {
     task: &'a Task,
     offsets: &'a Offsets,
     inputs: Inputs,
-    marks: OrderedMap<TopicPartition, Mark>,
+    marks: BTreeMap<TopicPartition, Mark>,
     letters: Outbox,
     published_at: i64,
     keeps_positions: bool,
@@ -173,7 +172,7 @@ impl<'a> Marks<'a> {
             log.committed_epochs(&group).await?,
         );
         let in_target = log.positions_in_target(&group).await?;
-        let (mut marks, mut wanted) = (OrderedMap::new(), BTreeMap::new());
+        let (mut marks, mut wanted) = (BTreeMap::new(), BTreeMap::new());
         let transport = &task.plan.transport;
         let starts_late = transport.text("consumer.override.auto.offset.reset") == "latest";
         for topic in topics.values() {

@@ -2,7 +2,7 @@
 //!
 //! Invariant: if a topic refuses records, the whole transaction is aborted. The next attempt has their dead letters instead, and the same offsets.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -12,7 +12,6 @@ use mainstem_jobs::{JobLog, LogError, PartitionOffsets};
 use mainstem_plugin::{BadRecord, Error};
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_protocol::{ErrorCode, Str};
-use mainstem_stdx::{CollectMap, OrderedMap};
 
 use super::letters::{self, Rejection};
 use super::probe::{self, Blame, Refusal};
@@ -46,7 +45,7 @@ pub(super) struct Encoded {
 #[derive(Default)]
 pub(super) struct Outbox {
     pub(super) bytes: Vec<u8>,
-    records: OrderedMap<Str, Vec<Encoded>>,
+    records: BTreeMap<Str, Vec<Encoded>>,
     count: usize,
     /// The topics that are known to exist.
     existing: BTreeSet<Str>,
@@ -190,7 +189,7 @@ impl Outbox {
                 let cause = "its batch is larger than the topic's max.message.bytes";
                 blame = (0..records.len())
                     .map(|at| (at, cause.to_owned()))
-                    .collect_map();
+                    .collect();
             }
             (true, true) => return Err(Error::fatal(Stuck::Batch(refusal)).into()),
             // The topic's rules have just changed.

@@ -2,13 +2,12 @@
 //!
 //! An epoch ends with each commit that ends between two transactions of the source. A source without records sends nothing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_access::{Operation, Permissions, Resource};
 use mainstem_jobs::points::{CommitPointEntry, PointWriter, TopicVersion, notes};
 use mainstem_jobs::{JobLog, LogError, PartitionOffsets};
 use mainstem_protocol::Str;
-use mainstem_stdx::{CollectMap, CollectSet, OrderedMap};
 
 use super::drifts::Drifts;
 use super::since;
@@ -25,7 +24,7 @@ struct Written {
 
 pub(super) struct SourcePoints {
     writer: PointWriter,
-    topics: OrderedMap<Str, Written>,
+    topics: BTreeMap<Str, Written>,
     /// The topics that this start has written. If one of them is replaced, the next commit fails.
     used: BTreeSet<Str>,
     epoch: u64,
@@ -43,7 +42,7 @@ impl SourcePoints {
     ) -> Result<Self, LogError> {
         let mut points = Self {
             writer: PointWriter::start(log, id.clone()).await?,
-            topics: OrderedMap::new(),
+            topics: BTreeMap::new(),
             used: BTreeSet::new(),
             epoch: 0,
             is_partial: is_inside,
@@ -100,7 +99,7 @@ impl SourcePoints {
             }
         }
         // A broker reports no offset for a batch that it already has.
-        let reported = ends.keys().map(|place| &place.0).collect_set();
+        let reported = ends.keys().map(|place| &place.0).collect::<BTreeSet<_>>();
         let unknown = Vec::from_iter(topics.iter().filter(|it| !reported.contains(it)).cloned());
         self.look(log, &unknown).await?;
         if is_inside {
@@ -209,7 +208,7 @@ impl SourcePoints {
             };
             (name.clone(), entry)
         });
-        let entries = entries.collect_map();
+        let entries = entries.collect::<BTreeMap<_, _>>();
         self.writer.publish(log, entries).await
     }
 }

@@ -13,7 +13,6 @@ use mainstem_client::{
 use mainstem_jobs::{LogError, TopicPartition};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::BatchBuilder;
-use mainstem_stdx::{CollectMap, SharedSort};
 
 use super::Task;
 use crate::limits::{PROBE_BYTES, PROBE_TIME};
@@ -106,7 +105,7 @@ impl Probe<'_> {
     /// Searches for the limit from the largest record down, because few are above it.
     async fn find_large(&mut self, sizes: &[usize]) -> Result<Blame, LogError> {
         let mut order = Vec::from_iter(0..sizes.len());
-        order.shared_sort_by_key(|index| std::cmp::Reverse(sizes[*index]));
+        order.sort_by_key(|index| std::cmp::Reverse(sizes[*index]));
         // `order[..refused]` are too large, and `order[taken..]` aren't.
         let (mut refused, mut taken) = (0, order.len());
         while refused < taken {
@@ -120,10 +119,7 @@ impl Probe<'_> {
             let bytes = sizes[index];
             format!("it takes {bytes} bytes, which is more than the topic's max.message.bytes")
         };
-        Ok(order[..refused]
-            .iter()
-            .map(|&at| (at, cause(at)))
-            .collect_map())
+        Ok(order[..refused].iter().map(|&at| (at, cause(at))).collect())
     }
 
     async fn find_invalid(&mut self, sizes: &[usize]) -> Result<Blame, LogError> {

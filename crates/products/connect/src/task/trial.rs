@@ -17,7 +17,6 @@ use mainstem_plugin::{
     Context, Direction, Error, Finding, Origin, Part, Partition, Properties, Tried,
 };
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectSet;
 
 use super::TaskError;
 use super::stages::{Failure, Stages};
@@ -158,7 +157,7 @@ impl Run {
     fn report_bad(&mut self, causes: &[String]) {
         let report = &mut self.report;
         let is_rare = causes.len() * 2 <= report.records;
-        for cause in causes.collect_set() {
+        for cause in causes.collect() {
             let count = causes.iter().filter(|other| *other == cause).count();
             let message = format!(
                 "{count} of {} records can't be processed: {cause}",

@@ -3,12 +3,13 @@
 //! Tasks run from the connector's own record, so half of an update can't take effect. The records of single tasks are only written, for
 //! Apache's workers. Offsets serve as a clock: a task is stale if a record that concerns it came after its start.
 
+use std::collections::BTreeMap;
+
 use mainstem_access::Caller;
 use mainstem_client::Record;
 use mainstem_client::stored::StoredValueError;
 use mainstem_plugin::Properties;
 use mainstem_security::Home;
-use mainstem_stdx::OrderedMap;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -69,9 +70,9 @@ pub(crate) struct Definition {
     /// How many tasks may have open transactions.
     pub(crate) unfenced_tasks: usize,
     /// The offset after the last restart of each kind.
-    restarts: OrderedMap<Restart, i64>,
+    restarts: BTreeMap<Restart, i64>,
     /// The keys whose latest record this release can't read.
-    unreadable: OrderedMap<String, StoredValueError>,
+    unreadable: BTreeMap<String, StoredValueError>,
 }
 
 impl Definition {
@@ -109,9 +110,9 @@ impl Definition {
 
 #[derive(Debug, Default)]
 pub(crate) struct Configs {
-    definitions: OrderedMap<String, Definition>,
+    definitions: BTreeMap<String, Definition>,
     /// The level of each logger that was set for all workers, after the offset of its record.
-    pub(crate) loggers: OrderedMap<String, (i64, String)>,
+    pub(crate) loggers: BTreeMap<String, (i64, String)>,
     /// Who wrote the last record, and so runs the connectors.
     pub(crate) owner: Owner,
 }

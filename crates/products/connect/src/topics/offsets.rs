@@ -1,9 +1,10 @@
 //! The topic of offsets. A key is `["connector",{partition}]`, and its value is the offset.
 
+use std::collections::BTreeMap;
+
 use mainstem_client::Record;
 use mainstem_client::stored::StoredValueError;
 use mainstem_plugin::SourceOffset;
-use mainstem_stdx::OrderedMap;
 use serde_json::{Map, Value as Json, json};
 
 use super::{Entry, Fold, check_version};
@@ -18,9 +19,9 @@ pub(crate) struct Offsets {
     /// How its keys start.
     prefix: String,
     /// The partition and the value of each key. Most values are replaced at once, so they are parsed on demand.
-    entries: OrderedMap<String, (Object, Vec<u8>)>,
+    entries: BTreeMap<String, (Object, Vec<u8>)>,
     /// The keys whose latest record has a newer format.
-    newer: OrderedMap<String, StoredValueError>,
+    newer: BTreeMap<String, StoredValueError>,
     /// The timestamp of its newest record, or 0.
     pub(crate) stored_ms: i64,
 }
@@ -30,8 +31,8 @@ impl Offsets {
         Self {
             connector: connector.to_owned(),
             prefix: format!("[{},", json!(connector)),
-            entries: OrderedMap::new(),
-            newer: OrderedMap::new(),
+            entries: BTreeMap::new(),
+            newer: BTreeMap::new(),
             stored_ms: 0,
         }
     }

@@ -1,10 +1,9 @@
 //! The topic of statuses: what each connector and task does, and which topics they have used.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_client::Record;
 use mainstem_jobs::reconcile::ReconcileOutcome;
-use mainstem_stdx::OrderedMap;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -52,10 +51,10 @@ pub(crate) struct Report {
 
 #[derive(Debug, Default)]
 pub(crate) struct Statuses {
-    pub(crate) connectors: OrderedMap<String, Report>,
-    pub(crate) tasks: OrderedMap<TaskId, Report>,
+    pub(crate) connectors: BTreeMap<String, Report>,
+    pub(crate) tasks: BTreeMap<TaskId, Report>,
     /// By connector.
-    topics: OrderedMap<String, BTreeSet<String>>,
+    topics: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Statuses {
@@ -98,7 +97,7 @@ impl Statuses {
 
 impl Fold for Statuses {
     fn apply(&mut self, record: &Record) {
-        fn set<K: Ord>(reports: &mut OrderedMap<K, Report>, key: K, value: serde_json::Value) {
+        fn set<K: Ord>(reports: &mut BTreeMap<K, Report>, key: K, value: serde_json::Value) {
             match serde_json::from_value(value) {
                 Ok(report) => reports.insert(key, report),
                 Err(_) => reports.remove(&key),

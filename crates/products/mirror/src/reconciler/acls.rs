@@ -16,7 +16,6 @@ use mainstem_client::Cluster;
 use mainstem_link::status::LinkStatus;
 use mainstem_link::{Link, LinkCommand, LinkEntry};
 use mainstem_metadata::MetadataImage;
-use mainstem_stdx::CollectSet;
 
 use super::{Both, Findings};
 use crate::error::{MirrorError, Side};
@@ -42,7 +41,10 @@ pub(crate) async fn compare(
         return Ok(None);
     };
     let mut wanted = select(&theirs, mirrored, others);
-    let principals = wanted.iter().map(|it| it.principal.clone()).collect_set();
+    let principals = wanted
+        .iter()
+        .map(|it| it.principal.clone())
+        .collect::<BTreeSet<_>>();
     let Some(ours) = cluster.acls_if_any(&AclFilter::default()).await.here()? else {
         let why = "its ACLs stay behind, because this cluster has none and allows everything";
         principals
@@ -69,7 +71,7 @@ pub(crate) async fn compare(
         .here()?
         .into_iter()
         .map(|it| it.name)
-        .collect_set();
+        .collect::<BTreeSet<_>>();
     for principal in principals
         .iter()
         .filter(|it| it.name() != "*" && !users.contains(it.name()))
@@ -110,7 +112,7 @@ async fn own_connector_groups(
         .map(|it| it.group);
     let mut own = here
         .filter(|it| it.starts_with(CONNECTOR_GROUP_PREFIX))
-        .collect_set();
+        .collect::<BTreeSet<_>>();
     if !own.is_empty() {
         for theirs in source.cluster.groups().await.at_source()? {
             own.remove(&theirs.group);
@@ -227,7 +229,7 @@ async fn adopt(
         .iter()
         .filter(is_of_site)
         .map(|it| it.principal.clone())
-        .collect_set();
+        .collect::<BTreeSet<_>>();
     for acl in ours.extract_if(.., |it| of_site.contains(&it.principal)) {
         if acl.pattern.kind == ResourceType::Topic && covers_any(&acl.pattern, &names) {
             let why = "it administers or mirrors this cluster, so its ACLs stay, even if the source revokes them";
@@ -293,7 +295,10 @@ fn select(all: &[Acl], mirrored: &[&str], others: &[&str]) -> BTreeSet<Acl> {
             }));
         }
     }
-    let principals = wanted.iter().map(|it| it.principal.clone()).collect_set();
+    let principals = wanted
+        .iter()
+        .map(|it| it.principal.clone())
+        .collect::<BTreeSet<_>>();
     let has_everybody = principals.iter().any(|it| it.name() == "*");
     let is_reader = |it: &Principal| {
         has_everybody || principals.contains(it) || (it.name() == "*" && !principals.is_empty())

@@ -1,6 +1,6 @@
 //! Copies the committed offsets of groups, and the start offsets of share groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::stream::{self, StreamExt};
 use mainstem_client::{
@@ -10,7 +10,6 @@ use mainstem_link::status::LinkStatus;
 use mainstem_link::{Follow, LinkCommand, LinkEntry, LocalGroupOffset, MirrorPhase, follow_offset};
 use mainstem_metadata::MetadataImage;
 use mainstem_protocol::{ErrorCode, Str};
-use mainstem_stdx::CollectSet;
 use tokio::time::Instant;
 
 use super::strays::is_watched;
@@ -89,7 +88,7 @@ impl Memory {
     ) -> Result<(), MirrorError> {
         let image = both.site.host().image();
         let limits = &Limits::of(&image, status, listed);
-        let names = groups.iter().map(|it| &it.0.group).collect_set();
+        let names = groups.iter().map(|it| &it.0.group).collect::<BTreeSet<_>>();
         self.0.retain(|name, _| names.contains(name));
         let followed = Vec::from_iter(groups.iter().map(|(it, source)| {
             let (group, written) = (
@@ -207,7 +206,7 @@ async fn follow(
     let cluster = both.site.cluster().await?;
     let (here, epochs) = read(cluster, group, false).await.here()?;
     // A user who deletes the group here lets it follow again.
-    let topics = here.keys().map(|it| &it.0).collect_set();
+    let topics = here.keys().map(|it| &it.0).collect::<BTreeSet<_>>();
     let was_moved = |topic: &Str| {
         limits
             .moved(group.0, topic)
@@ -217,7 +216,7 @@ async fn follow(
         .into_iter()
         .filter(|it| was_moved(it))
         .cloned()
-        .collect_set();
+        .collect::<BTreeSet<_>>();
     for (place, (offset, _)) in &mut source {
         let known = LocalGroupOffset {
             committed: here.get(place).map(|it| it.0),
@@ -231,7 +230,7 @@ async fn follow(
             Follow::Moved => _ = moved.insert(place.0.clone()),
         }
     }
-    let topics = source.keys().map(|it| &it.0).collect_set();
+    let topics = source.keys().map(|it| &it.0).collect::<BTreeSet<_>>();
     let changed = topics
         .into_iter()
         .filter(|it| was_moved(it) != moved.contains(*it));

@@ -2,6 +2,8 @@
 //!
 //! The reason: an application commits its input after it has written its output. If only the commit were here, a failover would skip that input.
 
+use std::collections::BTreeSet;
+
 use mainstem_client::when::now_ms;
 use mainstem_client::{OffsetSpec, TopicDetail};
 use mainstem_link::status::{LinkStatus, PartitionStatus};
@@ -9,7 +11,6 @@ use mainstem_link::{CutTopic, LinkCommand, LinkEntry, SourceCut};
 use mainstem_metadata::PrivateResource;
 use mainstem_metadata::mirror::CUT;
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectSet;
 use tokio::time::{Instant, sleep};
 
 use super::groups::{self, SourceGroups};
@@ -114,7 +115,11 @@ async fn take_cut(
     let unwanted = Vec::from_iter(listed.iter().filter(|it| !both.source.wants(it)));
     cut.topics
         .retain(|it| unwanted.iter().all(|other| other.name != it.name));
-    let known = cut.topics.iter().map(|it| it.name.clone()).collect_set();
+    let known = cut
+        .topics
+        .iter()
+        .map(|it| it.name.clone())
+        .collect::<BTreeSet<_>>();
     let deleted = status
         .topics
         .iter()

@@ -9,7 +9,6 @@ use mainstem_client::{OffsetSpec, TopicDetail, TransactionFilter};
 use mainstem_link::status::{LinkStatus, PartitionStatus, TopicStatus};
 use mainstem_link::{Drain, DrainObservation, Link, LinkCommand, MirrorPhase, PromotionBlocker};
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectMap;
 
 use super::findings::some;
 use super::{Both, Findings, Reconciler, acls, groups, limited, topics};
@@ -168,7 +167,10 @@ impl Memory {
         topics: &Topics<'_>,
         listed: &[TopicDetail],
     ) -> Result<Option<String>, MirrorError> {
-        let listed = listed.iter().map(|it| (&it.name, it)).collect_map();
+        let listed = listed
+            .iter()
+            .map(|it| (&it.name, it))
+            .collect::<BTreeMap<_, _>>();
         let (mut places, mut copied) = (Vec::new(), Vec::new());
         for (name, topic) in topics {
             let there = listed

@@ -11,7 +11,6 @@ use mainstem_metadata::own_names::{
 };
 use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectMap;
 
 use super::{Both, Findings};
 use crate::error::{MirrorError, Side};
@@ -36,7 +35,7 @@ pub(super) async fn follow(
         .iter()
         .copied()
         .zip(both.site.host().inherited(&names))
-        .collect_map();
+        .collect::<BTreeMap<_, _>>();
     let is_wanted = |it: &&TopicDetail| match own(&image, both.name, &it.name) {
         Some((state, phase)) => phase.follows() && is_same_topic(&state.origin, &it.id),
         None => {

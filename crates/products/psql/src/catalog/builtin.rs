@@ -15,7 +15,6 @@ use datafusion::catalog::{TableFunctionImpl, TableProvider};
 use datafusion::common::Result;
 use datafusion::datasource::MemTable;
 use datafusion::logical_expr::Expr;
-use mainstem_stdx::CollectMap;
 use pgwire::api::Type;
 
 use crate::values::element_of;
@@ -47,7 +46,7 @@ pub(super) struct Column {
 static TABLES: LazyLock<BTreeMap<&str, Builtin>> = LazyLock::new(|| {
     let sections = include_str!("builtin.tsv").split("\n\n");
     let all = sections.map(|it| Builtin::new(it).expect("a test reads every section"));
-    all.map(|it| (it.name, it)).collect_map()
+    all.map(|it| (it.name, it)).collect()
 });
 
 impl Builtin {
@@ -198,7 +197,7 @@ pub(super) fn special_type(column: &str) -> Option<&'static Type> {
         let columns = tables.flat_map(|it| &it.columns);
         let special =
             columns.filter(|it| it.declared == Type::REGPROC || it.arrow_type().is_nested());
-        special.map(|it| (it.name, &it.declared)).collect_map()
+        special.map(|it| (it.name, &it.declared)).collect()
     });
     SPECIAL.get(column).copied()
 }

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use mainstem_sql::identifier;
-use mainstem_stdx::CollectMap;
 use pgwire::api::Type;
 use serde_json::Value;
 
@@ -37,7 +36,7 @@ pub(super) static PROCEDURES: LazyLock<BTreeMap<&str, Procedure>> = LazyLock::ne
         let id = id.parse().ok()?;
         Some((name, Procedure { id, returns }))
     });
-    procedures.collect_map()
+    procedures.collect()
 });
 
 pub(super) fn schema_id(name: &str) -> Option<i32> {
@@ -69,7 +68,7 @@ pub(super) fn name_of(facts: &Facts, id: &Value, kind: &str) -> Option<String> {
     static FUNCTIONS: LazyLock<BTreeMap<i32, &str>> = LazyLock::new(|| {
         let rows = Builtin::exported("pg_proc").select(["oid", "proname"]);
         rows.filter_map(|[id, name]| Some((id.parse().ok()?, name)))
-            .collect_map()
+            .collect()
     });
     let (declared, id) = (type_with(id), number(id)?);
     let name = match kind {
@@ -133,7 +132,7 @@ fn type_named(written: &str) -> Option<i32> {
             }
         }
         let signed = names.into_iter().map(|(name, id)| (name, id.cast_signed()));
-        signed.collect_map()
+        signed.collect()
     });
     // Such as `numeric(10,2)[]`.
     let plain = match written.split_once('(') {

@@ -6,7 +6,6 @@ use std::sync::LazyLock;
 
 use datafusion::sql::sqlparser::ast::{Expr, Query, SetExpr, Value};
 use mainstem_sql::walk;
-use mainstem_stdx::CollectMap;
 
 use super::builtin::Builtin;
 use crate::error::{PsqlError, Result};
@@ -38,7 +37,7 @@ pub(crate) fn default_setting(name: &str) -> Option<(&'static str, &'static str)
         let listed = Builtin::exported("pg_settings").select(["name", "shown"]);
         let all = listed.chain(UNLISTED);
         all.map(|[name, value]| (name.to_lowercase(), (name, value)))
-            .collect_map()
+            .collect()
     });
     ALL.get(name).copied()
 }

@@ -9,7 +9,6 @@ use datafusion::common::{Result, TableReference};
 use datafusion::prelude::SessionContext;
 use datafusion::sql::sqlparser::ast::ObjectName;
 use mainstem_sql::Session;
-use mainstem_stdx::CollectMap;
 
 use super::Facts;
 use super::builtin::{Builtin, KEYWORDS};
@@ -50,7 +49,7 @@ static DEFINITIONS: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
     let views = statements.filter_map(|it| it.split(';').next()?.split_once(" AS\n"));
     views
         .flat_map(|(names, query)| names.split(", ").map(move |name| (name, query)))
-        .collect_map()
+        .collect()
 });
 
 /// True if a name is that of a table or a table function of the catalog.

@@ -13,7 +13,6 @@ use mainstem_exec::topics::create_topic;
 use mainstem_jobs::reconcile::ReconcileOutcome;
 use mainstem_jobs::{EventTime, JobStatus};
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectMap;
 use mainstem_syntax::error::SqlError;
 use serde::{Deserialize, Serialize};
 
@@ -252,7 +251,9 @@ pub type ReplacedInputs = BTreeSet<(String, String)>;
 pub async fn replaced_inputs(cluster: &Cluster) -> Result<ReplacedInputs, SqlError> {
     let (reports, mut replaced) = (read_reports(cluster, &mut None).await?, BTreeSet::new());
     let topics = cluster.lineages().await?.into_iter();
-    let ids = topics.map(|it| (it.name, it.id)).collect_map();
+    let ids = topics
+        .map(|it| (it.name, it.id))
+        .collect::<BTreeMap<_, _>>();
     for (job, report) in reports {
         for (topic, first) in report.input_ids {
             if ids.get(&topic).is_some_and(|now| *now != first) {

@@ -19,7 +19,6 @@ use mainstem_jobs::worker::{
 };
 use mainstem_jobs::{ServicePriority, ServiceThread, TopicWatch};
 use mainstem_security::{Files, Site};
-use mainstem_stdx::CollectSet;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -259,7 +258,7 @@ impl Definitions for Following {
         let mine = team.mine(&units, |worker, unit| {
             suited.get(unit).is_some_and(|all| all.contains(&worker))
         });
-        let (mine, names) = (mine.collect_set(), jobs.into_iter().map(|(name, _)| name));
+        let (mine, names) = (mine.collect(), jobs.into_iter().map(|(name, _)| name));
         names
             .filter(|name| mine.contains(self.unit(name)))
             .map(str::to_owned)

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use mainstem_client::{Cluster, OffsetSpec, when};
 use mainstem_jobs::WAITS_FOR_VIEW;
 use mainstem_rows::schema::TopicSchema;
-use mainstem_stdx::CollectMap;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Name, ReplaceConsent};
 
@@ -251,7 +250,7 @@ async fn next_of(
     let mut emptied = sides
         .into_iter()
         .map(|topic| (topic, Vec::new()))
-        .collect_map();
+        .collect::<BTreeMap<_, _>>();
     if let Some(topic) = step.renewed() {
         emptied.insert(topic.to_owned(), changed_settings(cluster, step).await?);
     }

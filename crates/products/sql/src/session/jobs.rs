@@ -7,7 +7,6 @@ use mainstem_exec::topics::wait_until_visible;
 use mainstem_jobs::{Job, late_topic};
 use mainstem_protocol::Str;
 use mainstem_security::Files;
-use mainstem_stdx::CollectMap;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Control, Name, ObjectKind};
 
@@ -61,7 +60,7 @@ impl Session {
                 JobReport::decode(&table?.get(name.as_bytes())?),
             ))
         });
-        Ok(found.collect_map())
+        Ok(found.collect())
     }
 
     /// The views and sinks that this session uses, in the order of their creation.

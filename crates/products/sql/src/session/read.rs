@@ -13,7 +13,6 @@ use mainstem_exec::result::Rows;
 use mainstem_exec::snapshot::QuerySnapshot;
 use mainstem_jobs::redrive::{DeadLetterOwner, waiting};
 use mainstem_rows::schema::TopicSchema;
-use mainstem_stdx::CollectMap;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Emit, ObjectKind};
@@ -145,7 +144,7 @@ impl Session {
         let allowed = topics.filter(|it| allows_topic(&self.rights, Operation::Read, &it.1.topic));
         allowed
             .map(|(name, rows)| (name.clone(), rows.clone()))
-            .collect_map()
+            .collect()
     }
 
     /// The ids of the topics of these names, if a view may write them. `None` unless `catalog` describes those topics, and they have their rows.

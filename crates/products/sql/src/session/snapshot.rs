@@ -7,7 +7,6 @@ use mainstem_client::when;
 use mainstem_exec::snapshot::{QuerySnapshot, TopicEnd, WriterRole};
 use mainstem_protocol::Str;
 use mainstem_rows::schema::TopicSchema;
-use mainstem_stdx::CollectSet;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::ObjectKind;
 
@@ -27,7 +26,7 @@ impl Session {
         let topics = names
             .iter()
             .filter_map(|it| catalog.topic_of(it))
-            .collect_set();
+            .collect::<BTreeSet<_>>();
         let roles = match topics.len() {
             0 => return Ok(Some(QuerySnapshot::default())),
             1 => roles(catalog, &topics, &BTreeSet::new()),
@@ -156,7 +155,7 @@ fn roles(
 ) -> BTreeMap<Str, WriterRole> {
     let views = topics.iter().filter_map(|it| view_of(catalog, it));
     let grouped = views.filter(|(_, it)| it.is_grouped());
-    let scopes = grouped.map(|(_, it)| it.scope()).collect_set();
+    let scopes = grouped.map(|(_, it)| it.scope()).collect::<BTreeSet<_>>();
     let role = |topic: &str| match view_of(catalog, topic) {
         None => WriterRole::Input,
         Some((_, view)) if view.is_on_flink => WriterRole::Flink,

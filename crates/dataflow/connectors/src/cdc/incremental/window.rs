@@ -2,10 +2,10 @@
 //!
 //! Invariant: a row that leaves the window has the values of the table at the closing watermark.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mainstem_plugin::{Datum, Field, Record, Schema, Value};
-use mainstem_stdx::OrderedMap;
 
 use super::plan::Cursor;
 use crate::cdc::envelope::{AFTER, OPERATION};
@@ -27,14 +27,14 @@ pub struct Window {
     pub failure: Option<String>,
     chunk: Chunk,
     /// The indexes of the rows that no change has replaced, by record key. A lossy type can give several rows one key.
-    standing: OrderedMap<String, Vec<usize>>,
+    standing: BTreeMap<String, Vec<usize>>,
     /// The last envelope of the stream that had the columns of the chunk.
     compared: Option<Arc<Schema>>,
 }
 
 impl Window {
     pub fn new(id: String, chunk: Chunk) -> Self {
-        let mut standing = OrderedMap::<_, Vec<_>>::new();
+        let mut standing = BTreeMap::<_, Vec<_>>::new();
         for (index, record) in chunk.records.iter().enumerate() {
             standing.entry(key(record)).or_default().push(index);
         }

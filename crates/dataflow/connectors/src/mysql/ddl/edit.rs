@@ -3,8 +3,6 @@
 //! The clauses don't run in order. `DROP`, `CHANGE` and `RENAME` name the old columns, so `CHANGE a b INT, CHANGE b a INT` swaps two names.
 //! `AFTER` and new indexes name the new ones, and a character set applies to the clauses before it too.
 
-use mainstem_stdx::SharedSort;
-
 use super::column::{Declared, Place, literal, qualified_name};
 use super::definition::{ColumnDef, Family, Index, Literal, PRIMARY, TableDef, is_same};
 use super::drift::Traces;
@@ -464,7 +462,7 @@ impl<'a> Edit<'a> {
 /// The server's order, which decides the key of a table without a primary one. It lasts, even if a column gets `NOT NULL` later.
 fn sort_indexes(table: &mut TableDef) {
     let mut indexes = std::mem::take(&mut table.indexes);
-    indexes.shared_sort_by_key(|index| {
+    indexes.sort_by_key(|index| {
         let is_required = |name: &String| {
             let at = table.position(name);
             at.is_some_and(|at| table.columns[at].is_required)

@@ -3,7 +3,6 @@
 use arrow_array::RecordBatch;
 use arrow_schema::SchemaRef;
 use mainstem_plugin::{BadRecord, Datum, Value};
-use mainstem_stdx::SharedSort;
 use parquet::arrow::ArrowWriter;
 use parquet::basic::Compression;
 use parquet::file::properties::WriterProperties;
@@ -53,7 +52,7 @@ impl Content for Table {
                 }
                 Err(misfits) => {
                     refused.extend(misfits.into_iter().map(|(row, cause)| (rows[row].0, cause)));
-                    refused.shared_sort_by_key(|(offset, _)| *offset);
+                    refused.sort_by_key(|(offset, _)| *offset);
                     rows.retain(|(offset, _)| {
                         refused.binary_search_by_key(offset, |bad| bad.0).is_err()
                     });

@@ -7,7 +7,6 @@ use mainstem_client::{
     StartOffset, TopicDetail,
 };
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectMap;
 
 use super::{DeadLetterOwner, Envelope};
 use crate::limits::{EXCUSED_MAX, LETTERS_POLL};
@@ -40,7 +39,9 @@ impl Mailbox {
     /// `None` if the topic doesn't exist.
     pub async fn open(cluster: &Cluster, topic: &str) -> Result<Option<Self>, ClientError> {
         let all = cluster.lineages().await?.into_iter();
-        let existing = all.map(|topic| (topic.name.clone(), topic)).collect_map();
+        let existing = all
+            .map(|topic| (topic.name.clone(), topic))
+            .collect::<BTreeMap<_, _>>();
         let Some(found) = existing.get(topic) else {
             return Ok(None);
         };
@@ -189,7 +190,7 @@ fn marks(offsets: &BTreeMap<TopicPartition, i64>) -> Marks {
     offsets
         .iter()
         .map(|((_, partition), offset)| (*partition, *offset))
-        .collect_map()
+        .collect()
 }
 
 /// One pass over a mailbox.
@@ -217,7 +218,7 @@ impl DlqScan<'_> {
             .filter_map(|((_, partition), next)| {
                 Some((*partition, *next.min(self.ends.get(partition)?)))
             })
-            .collect_map()
+            .collect()
     }
 
     pub fn has_ended(&self) -> bool {

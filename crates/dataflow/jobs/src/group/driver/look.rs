@@ -1,10 +1,9 @@
 //! The driver's look at the topics of all members: it admits those that join, and finds new partitions and log ends.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_client::Epochs;
 use mainstem_protocol::Str;
-use mainstem_stdx::{CollectMap, CollectSet};
 
 use super::Driver;
 use crate::clock::ms;
@@ -24,7 +23,7 @@ impl<L: JobLog> Driver<'_, L> {
             let joining = board.joining.values();
             let joining = joining.flat_map(|it| it.inputs.keys().chain(&it.output));
             let names = board.schedule.inputs().chain(board.schedule.written());
-            Vec::from_iter(names.chain(joining).cloned().collect_set())
+            Vec::from_iter(names.chain(joining).cloned().collect())
         };
         let found = self.log.find_all(&names).await?;
         let group = self.group;
@@ -74,14 +73,14 @@ impl<L: JobLog> Driver<'_, L> {
                 schedule.outputs.look(topic, old.contains_key(&topic.name));
             }
         }
-        let outputs = schedule.known_outputs().cloned().collect_set();
+        let outputs = schedule.known_outputs().cloned().collect::<BTreeSet<_>>();
         schedule.outputs.retain(|topic| outputs.contains(topic));
         let read = schedule
             .inputs()
             .filter_map(|name| topics.get_key_value(name));
         self.read = read
             .map(|(name, topic)| (name.clone(), topic.clone()))
-            .collect_map();
+            .collect();
         self.origins = self.read.clone();
         self.origins.retain(|name, _| !schedule.is_output(name));
         self.gate.retain(&self.origins);
@@ -114,7 +113,9 @@ impl<L: JobLog> Driver<'_, L> {
             .own_memberships
             .values()
             .filter(|it| it.failure.is_none());
-        let starting = starting.filter_map(|it| it.output.as_ref()).collect_set();
+        let starting = starting
+            .filter_map(|it| it.output.as_ref())
+            .collect::<BTreeSet<_>>();
         let overdue = self.absent_since.iter().filter(|(topic, since)| {
             self.since(**since) >= ms(QUIET_WAIT) && !starting.contains(topic)
         });

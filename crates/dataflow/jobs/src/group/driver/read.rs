@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use mainstem_client::{RecordList, RecordRun};
-use mainstem_stdx::{CollectMap, OrderedMap};
 
 use super::Driver;
 use crate::clock::ms;
@@ -153,7 +152,7 @@ impl<L: JobLog> Driver<'_, L> {
 
     /// Puts the records of a poll into the cache, and returns the memory of those from outside the group.
     fn store(&mut self, polled: &RecordList, before: &PartitionOffsets) -> usize {
-        let mut runs = OrderedMap::<TopicPartition, Vec<&RecordRun>>::new();
+        let mut runs = BTreeMap::<TopicPartition, Vec<&RecordRun>>::new();
         for run in polled.runs() {
             runs.entry(run.place().clone()).or_default().push(run);
         }
@@ -244,7 +243,7 @@ impl<L: JobLog> Driver<'_, L> {
         let ahead = limits.filter(|(place, limit)| read.get(place) < Some(limit));
         let ahead = ahead
             .map(|(place, limit)| (place.clone(), *limit))
-            .collect_map();
+            .collect::<BTreeMap<_, _>>();
         let is_reached = ahead.is_empty();
         let skips = is_full || ahead.keys().any(|place| self.paused.contains(place));
         if skips {

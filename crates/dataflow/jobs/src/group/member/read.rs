@@ -1,9 +1,9 @@
 //! How a member reads the records of its turn: from the group's cache, or else from the log.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use mainstem_client::RecordList;
-use mainstem_stdx::CollectMap;
 
 use super::Member;
 use crate::group::Board;
@@ -87,7 +87,7 @@ impl<L: JobLog> Member<'_, L> {
         let wanted = reading
             .unread()
             .map(|(place, range)| (place.clone(), range.start));
-        let wanted = wanted.collect_map();
+        let wanted = wanted.collect::<BTreeMap<_, _>>();
         turn.reads_log = true;
         self.own.assign(&reading.topics, &wanted);
         for run in self.own.poll_list(IDLE_WAIT).await?.runs() {

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectSet;
 
 use super::{ExpectedState, Node, Schedule, Source};
 use crate::points::Track;
@@ -40,7 +39,7 @@ impl Schedule {
             let entries = topics.iter().filter_map(|it| Some(&tracks.get(it)?.entry));
             let runs = entries
                 .map(|it| it.is_final.then_some(it.run))
-                .collect_set();
+                .collect::<BTreeSet<_>>();
             if let [Some(_)] = Vec::from_iter(runs)[..] {
                 self.ended.extend(topics);
             }

@@ -3,10 +3,10 @@
 //! Example: a partition ends at 10. Two records get 10 and 11, and dependents read up to 12. The marker takes 12, so the next record gets 13.
 //! Dependents pass offset 12 only once it is known to be the marker: the driver has read it, or that record has really got 13.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use mainstem_protocol::Str;
-use mainstem_stdx::OrderedMap;
 
 use crate::log::{LogTopic, TopicPartition};
 
@@ -32,7 +32,7 @@ impl Tail {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Outputs(OrderedMap<Str, (Str, Vec<Tail>)>);
+pub(crate) struct Outputs(BTreeMap<Str, (Str, Vec<Tail>)>);
 
 impl Outputs {
     /// Takes the log ends from a look. Unless the driver reads the topic, they are also what dependents may read.

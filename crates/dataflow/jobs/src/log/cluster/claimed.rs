@@ -5,7 +5,6 @@ use std::time::Instant;
 
 use mainstem_client::{Cluster, Consumer, EpochEnd, Epochs, NewRecord, TransactionalWriter};
 use mainstem_protocol::Str;
-use mainstem_stdx::{CollectMap, CollectSet};
 
 use super::CLAIMED;
 use crate::limits::WRITE_CHUNK;
@@ -50,7 +49,7 @@ impl Claimed {
             chunk.clear();
             chunk.extend(records.by_ref().take(WRITE_CHUNK));
             let runs = chunk.chunk_by(|left, right| left.topic == right.topic);
-            let topics = runs.map(|run| run[0].topic).collect_set();
+            let topics = runs.map(|run| run[0].topic).collect::<BTreeSet<_>>();
             if checked.as_ref().is_none_or(|it| !topics.is_subset(it)) {
                 checked.get_or_insert_default().extend(&topics);
                 // The writer would wait minutes for a deleted topic.
@@ -72,10 +71,15 @@ impl Claimed {
         read: &BTreeMap<Str, Str>,
         written: BTreeSet<&Str>,
     ) -> Result<(), LogError> {
-        let names = read.keys().chain(written.iter().copied()).collect_set();
+        let names = read
+            .keys()
+            .chain(written.iter().copied())
+            .collect::<BTreeSet<_>>();
         let names = Vec::from_iter(names.into_iter().cloned());
         let found = self.cluster.find_lineages(&names).await?.into_iter();
-        let found = found.map(|it| (it.name, Str::from(it.id))).collect_map();
+        let found = found
+            .map(|it| (it.name, Str::from(it.id)))
+            .collect::<BTreeMap<_, _>>();
         let id_of = |topic: &Str| {
             let id = found.get(topic.as_str());
             id.ok_or_else(|| LogError::Missing {

@@ -3,10 +3,9 @@
 //! Example: view `a` has versions for epochs 1 to 4 and from 5 on. View `b` is behind, and has one for epoch 3 alone. Then the newest epoch
 //! that they have in common is 3, where `a` has its first version.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use mainstem_protocol::Str;
-use mainstem_stdx::OrderedMap;
 
 use super::{CommitPointEntry, TopicVersion};
 use crate::limits::POINT_VERSIONS;
@@ -63,7 +62,7 @@ impl Track {
 #[derive(Clone, Debug, Default)]
 pub struct PointIndex {
     /// By topic and writer.
-    tracks: OrderedMap<Str, OrderedMap<Str, Track>>,
+    tracks: BTreeMap<Str, BTreeMap<Str, Track>>,
     serial: u64,
     /// The entries with a note.
     notes: usize,
@@ -118,7 +117,7 @@ impl PointIndex {
 
     /// Drops all older versions. Compaction may have removed the entries that end them.
     pub(super) fn keep_newest(&mut self) {
-        for track in self.tracks.values_mut().flat_map(OrderedMap::values_mut) {
+        for track in self.tracks.values_mut().flat_map(BTreeMap::values_mut) {
             track
                 .versions
                 .drain(..track.versions.len().saturating_sub(1));

@@ -6,6 +6,7 @@
 //! fjall's keys end at 64 KiB. So entries whose keys have [`DISK_KEY_BYTES`] or more are stored as a [`list`] under that many of their first
 //! bytes, which keeps their order.
 
+use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -17,7 +18,6 @@ use fjall::config::{
     RestartIntervalPolicy,
 };
 use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, SeqNo, Slice};
-use mainstem_stdx::CollectMap;
 
 use super::space::Directory;
 use super::{DiskError, list};
@@ -163,7 +163,8 @@ impl Tree {
         changes: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
     ) -> Result<Option<Slice>, DiskError> {
         let old = self.keyspace.get(stored_key(head))?;
-        let mut entries = list::decode(old.as_deref().unwrap_or_default()).collect_map();
+        let mut entries =
+            list::decode(old.as_deref().unwrap_or_default()).collect::<BTreeMap<_, _>>();
         for (key, value) in changes {
             match value {
                 Some(value) => entries.insert(&key[head.len()..], value),

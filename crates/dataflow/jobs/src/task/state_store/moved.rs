@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use mainstem_client::NewTopic;
 use mainstem_protocol::Str;
-use mainstem_stdx::CollectMap;
 
 use super::{BODY, CLOCK, CONFIGS, PROGRESS, RUNTIME, STAMP, new_topic};
 use crate::clock::progress::{InputPosition, Progress};
@@ -75,7 +74,7 @@ impl JobCheckpoint {
         // A stamp belongs to a file of the other job.
         let entries = self.0.scan(b"").filter(|(key, _)| *key != STAMP);
         let entries = entries.map(|(key, value)| ([&[RUNTIME], key].concat(), value.to_vec()));
-        Some(entries.collect_map())
+        Some(entries.collect())
     }
 }
 

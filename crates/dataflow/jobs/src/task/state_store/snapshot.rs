@@ -4,8 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_stdx::CollectMap;
-
 use super::{PROGRESS, StateStore, progress_in};
 use crate::job::JobError;
 use crate::limits::{IDLE_WAIT, SNAPSHOT_BYTES_MAX, SNAPSHOT_OFFSETS, STATE_TAIL};
@@ -51,7 +49,7 @@ pub(super) async fn find(log: &mut impl JobLog, topic: &LogTopic) -> Result<i64,
     if range.end.abs_diff(range.start) < SNAPSHOT_OFFSETS {
         return Ok(range.start);
     }
-    let topics = [(topic.name.clone(), topic.clone())].collect_map();
+    let topics = [(topic.name.clone(), topic.clone())].collect::<BTreeMap<_, _>>();
     log.assign(&topics, &[(place.clone(), range.end - STATE_TAIL)].into());
     let mut last = None;
     while log.positions()[&place] < range.end {

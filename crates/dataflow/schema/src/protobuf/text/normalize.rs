@@ -2,7 +2,6 @@
 //!
 //! Messages keep their order, because payloads select them by index.
 
-use mainstem_stdx::SharedSort;
 use prost_reflect::prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
 };
@@ -26,13 +25,9 @@ fn messages(written: &mut [DescriptorProto], resolved: &[DescriptorProto]) {
         fields(&mut message.extension, &resolved.extension);
         messages(&mut message.nested_type, &resolved.nested_type);
         enums(&mut message.enum_type);
-        message
-            .reserved_range
-            .shared_sort_by_key(|range| range.start);
-        message.reserved_name.shared_sort();
-        message
-            .extension_range
-            .shared_sort_by_key(|range| range.start);
+        message.reserved_range.sort_by_key(|range| range.start);
+        message.reserved_name.sort();
+        message.extension_range.sort_by_key(|range| range.start);
         if super::declares_map_entry(message) {
             message.options.get_or_insert_default().map_entry = Some(true);
         }
@@ -44,7 +39,7 @@ fn fields(written: &mut [FieldDescriptorProto], resolved: &[FieldDescriptorProto
         field.type_name.clone_from(&resolved.type_name);
         field.extendee.clone_from(&resolved.extendee);
     }
-    written.shared_sort_by_key(|field| (field.extendee.clone(), field.number));
+    written.sort_by_key(|field| (field.extendee.clone(), field.number));
 }
 
 fn enums(written: &mut [EnumDescriptorProto]) {
@@ -52,10 +47,8 @@ fn enums(written: &mut [EnumDescriptorProto]) {
         // proto3 requires zero first, even before negative numbers.
         declaration
             .value
-            .shared_sort_by_key(|value| (value.number() != 0, value.number, value.name.clone()));
-        declaration
-            .reserved_range
-            .shared_sort_by_key(|range| range.start);
-        declaration.reserved_name.shared_sort();
+            .sort_by_key(|value| (value.number() != 0, value.number, value.name.clone()));
+        declaration.reserved_range.sort_by_key(|range| range.start);
+        declaration.reserved_name.sort();
     }
 }

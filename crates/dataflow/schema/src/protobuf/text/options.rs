@@ -2,7 +2,6 @@
 
 use std::iter::Peekable;
 
-use mainstem_stdx::SharedSort;
 use prost_reflect::prost_types::UninterpretedOption;
 
 use super::tokens::{quote, tokens, unquote};
@@ -59,7 +58,7 @@ impl<'a, I: Iterator<Item = &'a str>> Aggregate<I> {
             members.extend(self.value().map(|value| (name, value)));
         }
         if self.is_normalized {
-            members.shared_sort_by(|left, right| left.0.cmp(&right.0));
+            members.sort_by(|left, right| left.0.cmp(&right.0));
         }
         let lines: Vec<_> = members
             .iter()

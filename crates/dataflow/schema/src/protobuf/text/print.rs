@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_stdx::SharedSort;
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use prost_reflect::prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
@@ -66,8 +65,7 @@ impl Printer {
             (if is_public { "import public" } else { "import" }, path)
         });
         let mut imports: Vec<_> = imports.collect();
-        imports
-            .shared_sort_by_key(|&(keyword, path)| (keyword, self.is_normalized.then_some(path)));
+        imports.sort_by_key(|&(keyword, path)| (keyword, self.is_normalized.then_some(path)));
         imports
             .iter()
             .map(|(keyword, path)| format!("{keyword} {};\n", quote(path.as_bytes())))

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
 use mainstem_plugin::{Keys, SavedRows};
-use mainstem_stdx::CollectSet;
 
 use super::Audit;
 use crate::SinkError;
@@ -36,7 +35,7 @@ impl Audit {
         keys: &'a Keys,
     ) -> BoxFuture<'a, Result<SavedRows, SinkError>> {
         Box::pin(async move {
-            for name in keys.iter().map(|(table, _)| table).collect_set() {
+            for name in keys.iter().map(|(table, _)| table).collect() {
                 let (audited, table) = (&self.tables[name], name.clone());
                 match (&audited.found[..], &audited.key[..]) {
                     ([], _) => return Err(SinkError::NoTable { table }),
@@ -156,7 +155,7 @@ impl Audit {
         &mut self,
         keys: &Keys,
     ) -> Result<(Vec<Table>, Vec<RowChange<'static>>), SinkError> {
-        let names = Vec::from_iter(keys.iter().map(|(table, _)| table.clone()).collect_set());
+        let names = Vec::from_iter(keys.iter().map(|(table, _)| table.clone()).collect());
         let tables = names
             .iter()
             .map(|name| self.tables[name].key_table(self.driver.dialect(), name));

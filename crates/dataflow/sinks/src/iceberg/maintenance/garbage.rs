@@ -10,7 +10,6 @@ use iceberg::Result;
 use iceberg::io::FileIO;
 use iceberg::spec::{ManifestFile, SnapshotRef, TableMetadata};
 use iceberg::table::Table;
-use mainstem_stdx::CollectSet;
 
 use super::retention;
 use crate::SinkError;
@@ -64,7 +63,7 @@ pub(super) async fn sweep(
         .map(|it| (it.manifest_path.clone(), it.clone()))
         .collect();
     let used = used_names(table, inventory, &current).await?;
-    let (folders, mut old) = (names::folders(metadata).collect_set(), BTreeSet::new());
+    let (folders, mut old) = (names::folders(metadata).collect(), BTreeSet::new());
     let cutoff = now_ms - ORPHAN_AGE_MS;
     for folder in folders {
         let mut files = home.objects().list(folder);

@@ -3,8 +3,6 @@
 //! Invariant: a merge joins files of similar size, so the number of times that a row is rewritten grows only with the logarithm of the final size.
 //! With 1,000 rows in each commit, ten files become one of 10,000 rows, ten of those one of 100,000, and so on.
 
-use mainstem_stdx::SharedSort;
-
 use crate::limits::{MERGE_FACTOR, MERGED_FILES_MAX};
 
 #[derive(Clone, Copy, Debug)]
@@ -28,7 +26,7 @@ pub(super) fn pick<T>(
     is_settled: bool,
 ) -> Vec<T> {
     let mut small = Vec::from_iter(files.into_iter().filter(|(_, size)| size.weight < full / 2));
-    small.shared_sort_by_key(|(_, size)| size.rows);
+    small.sort_by_key(|(_, size)| size.rows);
     let sizes = Vec::from_iter(small.iter().map(|(_, size)| *size));
     let tier = |size: &Size| size.rows.max(1).ilog(MERGE_FACTOR as u64);
     let mut start = 0;

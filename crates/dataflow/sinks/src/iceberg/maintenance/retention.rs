@@ -6,7 +6,6 @@
 use std::collections::{BTreeSet, HashMap};
 
 use iceberg::spec::{MAIN_BRANCH, SnapshotRef, TableMetadata};
-use mainstem_stdx::CollectSet;
 
 use crate::iceberg::mark::JOB_PREFIX;
 use crate::iceberg::snapshot::{ancestry, is_ours};
@@ -144,7 +143,7 @@ fn needed(now: &Loaded) -> BTreeSet<i64> {
     let mut needed = metadata
         .statistics_iter()
         .map(|file| file.snapshot_id)
-        .collect_set();
+        .collect::<BTreeSet<_>>();
     let partition_statistics = metadata.partition_statistics_iter();
     needed.extend(partition_statistics.map(|file| file.snapshot_id));
     let refs = now.refs.as_object().into_iter().flatten();

@@ -2,13 +2,14 @@
 //!
 //! Small updates can stand for gigabytes, so the values pass through in batches.
 
+use std::collections::BTreeSet;
+
 use arrow_array::{BooleanArray, RecordBatch, UInt64Array};
 use arrow_select::concat::concat_batches;
 use arrow_select::take::take_record_batch;
 use arrow_select::zip::zip;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
-use mainstem_stdx::CollectSet;
 
 use super::{RowKey, UpsertTable, Upserts};
 use crate::SinkError;
@@ -39,7 +40,7 @@ impl Upserts {
                 .iter()
                 .flat_map(|row| &row.columns)
                 .copied()
-                .collect_set();
+                .collect::<BTreeSet<_>>();
             let ids = Vec::from_iter(
                 columns
                     .iter()

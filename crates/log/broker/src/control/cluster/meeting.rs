@@ -8,7 +8,6 @@ use std::time::Duration;
 use mainstem_quorum::limits::session_ticks;
 use mainstem_quorum::{Quorum, QuorumMember, QuorumOptions, QuorumStore};
 use mainstem_security::tls::ClusterPeer;
-use mainstem_stdx::SharedSort;
 use mainstem_storage::disk::Disk;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -191,7 +190,7 @@ impl Base {
             async move { (at, dialer.dial(&address, Purpose::Probe).await, address) }
         });
         let mut dialed = dials.collect::<JoinSet<_>>().join_all().await;
-        dialed.shared_sort_by_key(|(at, ..)| *at);
+        dialed.sort_by_key(|(at, ..)| *at);
         let mut round = Round::default();
         for (_, link, address) in dialed {
             round.has_unknown_host |= matches!(link, Err(LinkError::Lookup(_)));
@@ -265,7 +264,7 @@ impl Base {
         self.front.dialer.change_card(|own| {
             own.voters
                 .extend(cards.clone().flat_map(|card| card.voters.clone()));
-            own.voters.shared_sort();
+            own.voters.sort();
             own.voters.dedup();
         });
         // If most voters have moved, the roster has no address at which they could elect a leader and store the new ones.

@@ -15,7 +15,6 @@ use mainstem_access::own_names::METADATA_DIR;
 use mainstem_metadata::stream::SnapshotId;
 use mainstem_protocol::batch::BatchHeader;
 use mainstem_protocol::messages::MetadataRecord;
-use mainstem_stdx::SharedSort;
 
 use super::metadata_log::MetadataLogError;
 use super::replay::Replayed;
@@ -164,7 +163,7 @@ fn sorted_names(dir: &Path) -> io::Result<Vec<String>> {
     for entry in std::fs::read_dir(dir)? {
         names.extend(entry?.file_name().into_string());
     }
-    names.shared_sort();
+    names.sort();
     Ok(names)
 }
 

@@ -14,7 +14,6 @@ use mainstem_protocol::Message;
 use mainstem_protocol::batch::{ControlKind, batches, control_kind, records};
 use mainstem_protocol::codec::Decoder;
 use mainstem_protocol::messages::{MetadataRecord, SnapshotHeaderRecord};
-use mainstem_stdx::SharedSort;
 use mainstem_storage::disk::{Disk, write_small};
 
 use super::metadata_log::MetadataLogError;
@@ -38,7 +37,7 @@ pub(super) fn list(disk: &dyn Disk, dir: &Path) -> Result<Vec<SnapshotId>, Metad
     let entries = disk.list(dir)?;
     let names = entries.iter().map(|entry| entry.name.as_str());
     let mut found: Vec<_> = names.filter_map(SnapshotId::parse).collect();
-    found.shared_sort();
+    found.sort();
     Ok(found)
 }
 

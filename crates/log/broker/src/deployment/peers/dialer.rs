@@ -1,11 +1,12 @@
 //! Opens connections in this node's name, and finds the active controller.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use mainstem_security::tls::TlsConnector;
-use mainstem_stdx::{CollectSet, lock};
+use mainstem_stdx::lock;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -66,7 +67,7 @@ impl Dialer {
         let mut leader = self.leader.subscribe();
         // Each address has its own attempts, so a dead machine delays no other.
         let mut attempts = JoinSet::new();
-        let mut addresses = except.collect_set();
+        let mut addresses = except.collect::<BTreeSet<_>>();
         loop {
             let (card, named) = (self.card(), leader.borrow_and_update().clone());
             for address in card.listed.into_iter().chain(card.voters).chain(named) {

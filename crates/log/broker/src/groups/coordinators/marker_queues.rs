@@ -13,7 +13,7 @@ use mainstem_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic,
 };
 use mainstem_protocol::messages::write_txn_markers_response::WritableTxnMarkerResult;
-use mainstem_stdx::{OrderedMap, lock};
+use mainstem_stdx::lock;
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::deployment::Deployment;
@@ -45,7 +45,7 @@ struct Queue {
 #[derive(Debug)]
 pub(super) struct MarkerQueues {
     pub(super) deployment: Deployment,
-    queues: Mutex<OrderedMap<i32, Arc<Queue>>>,
+    queues: Mutex<BTreeMap<i32, Arc<Queue>>>,
 }
 
 impl MarkerQueues {
@@ -121,7 +121,7 @@ async fn write(deployment: &Deployment, node_id: i32, entries: Vec<Entry>) {
         return;
     };
     let results = response.markers.into_iter();
-    let mut results: OrderedMap<_, _> = results.map(|one| (one.producer_id, one)).collect();
+    let mut results: BTreeMap<_, _> = results.map(|one| (one.producer_id, one)).collect();
     for entry in entries {
         if let Some(result) = results.remove(&entry.marker.producer_id) {
             let _ = entry.reply.send(codes(result));

@@ -1,5 +1,6 @@
 //! The task of one shard. It loads the shard, handles its requests, and sends replies and starts jobs once they're committed.
 
+use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::pin::pin;
 use std::sync::Arc;
@@ -11,7 +12,6 @@ use mainstem_coordinator::{
 };
 use mainstem_metadata::MetadataImage;
 use mainstem_protocol::ErrorCode;
-use mainstem_stdx::OrderedMap;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
@@ -100,7 +100,7 @@ struct Driver<M: Machine> {
     producer_ids: Arc<ProducerIds>,
     tools: M::Tools,
     inputs: ShardInputs<M>,
-    waiting: OrderedMap<RequestId, oneshot::Sender<ShardResult<M>>>,
+    waiting: BTreeMap<RequestId, oneshot::Sender<ShardResult<M>>>,
     /// Once this many requests wait, those of disconnected clients are removed.
     look_at: usize,
     next_request: u64,
@@ -142,7 +142,7 @@ pub(super) async fn run<M: Machine>(
         producer_ids: start.producer_ids,
         tools: start.tools,
         inputs: start.inputs,
-        waiting: OrderedMap::new(),
+        waiting: BTreeMap::new(),
         look_at: WAITING_MIN,
         next_request: 0,
         committed: None,

@@ -2,13 +2,13 @@
 //!
 //! Invariant: a session ends with the connection that opened it, and its records are released then.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use mainstem_coordinator::share::in_flight::ShareSessionId;
 use mainstem_protocol::{ErrorCode, Str};
-use mainstem_stdx::{OrderedMap, lock};
+use mainstem_stdx::lock;
 
 use super::Queue;
 use crate::limits::{SHARE_PARTITIONS_MAX, SHARE_SESSION_PARTITIONS_MAX};
@@ -62,7 +62,7 @@ pub(crate) struct Session {
     pub(crate) owner: ShareSessionId,
     turns: AtomicUsize,
     /// Empty once the session has ended.
-    slots: Mutex<OrderedMap<PartitionId, Slot>>,
+    slots: Mutex<BTreeMap<PartitionId, Slot>>,
 }
 
 #[derive(Debug, Default)]

@@ -14,7 +14,7 @@ use mainstem_metadata::{
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::{ConfigRecord, MetadataRecord, PartitionChangeRecord};
 use mainstem_security::sasl::ScramHash;
-use mainstem_stdx::{CollectSet, HIDDEN};
+use mainstem_stdx::HIDDEN;
 
 pub(super) fn describe(before: &MetadataImage, records: &[MetadataRecord]) -> Vec<AuditAction> {
     let (mut after, mut changed) = (before.clone(), Changed::default());
@@ -25,7 +25,7 @@ pub(super) fn describe(before: &MetadataImage, records: &[MetadataRecord]) -> Ve
         // The controller rejects these records, too.
         return Vec::new();
     }
-    let ids: BTreeSet<_> = changed.topics.union(&changed.removed_topics).collect_set();
+    let ids: BTreeSet<_> = changed.topics.union(&changed.removed_topics).collect();
     let topics = ids.into_iter().filter_map(|id| {
         Some(match (before.topic_by_id(*id), after.topic_by_id(*id)) {
             (None, Some(new)) => {

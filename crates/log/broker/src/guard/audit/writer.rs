@@ -11,7 +11,6 @@ use mainstem_metadata::AUDIT_TOPIC;
 use mainstem_metadata::control::AuditTopic;
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions, BatchRejection};
 use mainstem_protocol::{ErrorCode, Str};
-use mainstem_stdx::CollectMap;
 
 use super::Audit;
 use super::backlog::{Entry, Lane};
@@ -48,7 +47,7 @@ pub(crate) fn audit_topic(properties: &BrokerProperties, node_id: i32) -> AuditT
         partitions: Lane::ALL.len(),
         configs: configs
             .map(|(name, value)| (Str::from(name), Str::from(value)))
-            .collect_map(),
+            .collect(),
     }
 }
 

@@ -7,7 +7,6 @@ use mainstem_protocol::Str;
 use mainstem_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsSynonym,
 };
-use mainstem_stdx::CollectSet;
 
 use super::sources::{DEFAULT, DYNAMIC_BROKER, DYNAMIC_CLUSTER, STATIC_BROKER, Sources, Values};
 use super::{Asked, DescribeError, Described};
@@ -86,7 +85,7 @@ fn of_listeners(
         .flatten()
         .flat_map(BTreeMap::keys);
     let given = sources.properties.all_given().map(|(name, _)| name);
-    let names: BTreeSet<&str> = changed.map(Str::as_str).chain(given).collect_set();
+    let names: BTreeSet<&str> = changed.map(Str::as_str).chain(given).collect();
     let describe = |name: &str| {
         let row = definition(name).filter(|row| row.name != name && asked.wants(name))?;
         let mut listed = sources.synonyms(name);

@@ -9,7 +9,6 @@ use mainstem_protocol::Str;
 use mainstem_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsSynonym,
 };
-use mainstem_stdx::OrderedMap;
 
 use crate::config::{BrokerProperties, definition, dynamic_configs};
 use crate::handlers::context::RequestContext;
@@ -38,7 +37,7 @@ pub(super) struct Sources<'a> {
     /// The properties in effect.
     pub(super) effective: BrokerProperties,
     /// How a topic that doesn't set a property describes it. A request can name thousands of topics.
-    pub(super) inherited: Mutex<OrderedMap<Str, DescribeConfigsResourceResult>>,
+    pub(super) inherited: Mutex<BTreeMap<Str, DescribeConfigsResourceResult>>,
 }
 
 impl<'a> Sources<'a> {

@@ -5,10 +5,10 @@
 //!
 //! Invariant: clients choose their ids, so a table limits their length and their number. What doesn't fit is counted under [`OTHER`].
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use mainstem_protocol::Str;
-use mainstem_stdx::OrderedMap;
 
 use super::Volume;
 use crate::limits::{METRICS_CLIENT_ID_BYTES_MAX, METRICS_CLIENT_IDLE, METRICS_CLIENTS_MAX};
@@ -27,7 +27,7 @@ pub(crate) struct Usage {
 
 #[derive(Debug, Default)]
 pub(crate) struct ClientTable {
-    clients: OrderedMap<Box<str>, OrderedMap<Str, Usage>>,
+    clients: BTreeMap<Box<str>, BTreeMap<Str, Usage>>,
     rows: usize,
     other: Usage,
 }
@@ -88,7 +88,7 @@ impl ClientTable {
             topics.retain(|_, usage| keep(usage));
             !topics.is_empty()
         });
-        self.rows = self.clients.values().map(OrderedMap::len).sum();
+        self.rows = self.clients.values().map(BTreeMap::len).sum();
     }
 }
 

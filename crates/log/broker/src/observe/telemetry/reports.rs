@@ -1,9 +1,10 @@
 //! The latest report of each client. Clients choose their ids, so the table limits their number and their length.
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use mainstem_protocol::{ErrorCode, Uuid};
-use mainstem_stdx::{OrderedMap, lock};
+use mainstem_stdx::lock;
 
 use super::figures::{FIGURES, Figures};
 use super::subscriptions::{ClientInstance, shortened};
@@ -25,7 +26,7 @@ impl Report {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Reports(Mutex<OrderedMap<Uuid, Report>>);
+pub(crate) struct Reports(Mutex<BTreeMap<Uuid, Report>>);
 
 impl Reports {
     /// Replaces the report of a client. `decode` runs only for a report that is due and has room, and without the lock.

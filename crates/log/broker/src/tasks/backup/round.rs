@@ -17,7 +17,6 @@ use mainstem_metadata::control::{Decision, TIER_FEATURE};
 use mainstem_metadata::{Changed, MetadataImage, backup as keys};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::MetadataRecord;
-use mainstem_stdx::{CollectMap, CollectSet};
 
 use super::limits::{HEADS_PER_BATCH, HOLDS_MS};
 use super::requested;
@@ -216,15 +215,12 @@ impl<'a> Round<'a> {
                 let reported = partitions
                     .into_iter()
                     .map(|(it, epoch)| (it.into(), epoch))
-                    .collect_set();
+                    .collect::<BTreeSet<_>>();
                 let expected = leaders(self.node, &image)
                     .filter(|it| it.1 == *id)
                     .map(|(it, _, epoch)| (it, epoch))
-                    .collect_set();
-                *led = reported
-                    .intersection(&expected)
-                    .map(|it| it.0)
-                    .collect_set();
+                    .collect::<BTreeSet<_>>();
+                *led = reported.intersection(&expected).map(|it| it.0).collect();
                 is_one_moment &= is_unmoved;
                 is_whole &= led.len() == expected.len();
             }
@@ -417,7 +413,7 @@ pub(super) async fn join_team(node: &Arc<Node>, image: &MetadataImage) -> Team {
     let joined = join_all(ids.iter().map(|id| Participant::join(node, *id))).await;
     ids.into_iter()
         .zip(joined.into_iter().map(|it| (it, BTreeSet::new())))
-        .collect_map()
+        .collect()
 }
 
 /// Each partition with its leader and that one's epoch.

@@ -4,13 +4,13 @@
 //! then every node reads them again. If none has moved, they all held at the moment in between. The nodes hold their commits meanwhile,
 //! but only to make that likely: a hold ends by itself.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
 use mainstem_backup::{BackupEpoch, KeyPrefix, ObjectRef, head_store};
-use mainstem_stdx::CollectSet;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
@@ -203,7 +203,10 @@ impl Session {
             }
             Step::Upload(partitions) => {
                 if self.upload.is_empty() {
-                    let wanted = partitions.into_iter().map(PartitionId::from).collect_set();
+                    let wanted = partitions
+                        .into_iter()
+                        .map(PartitionId::from)
+                        .collect::<BTreeSet<_>>();
                     let mut pinned = std::mem::take(&mut self.pinned);
                     pinned.retain(|it| wanted.contains(&it.led.id()));
                     self.upload

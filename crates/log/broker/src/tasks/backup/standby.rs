@@ -9,7 +9,6 @@ use std::time::Duration;
 use mainstem_link::{CutTopic, RecoveryPoint, SourceCut};
 use mainstem_metadata::control::Decision;
 use mainstem_metadata::{MetadataImage, recovery};
-use mainstem_stdx::CollectMap;
 use tokio::time::sleep;
 
 use super::limits::{HOLDS_MS, STANDBY_CUT_PAUSE, STANDBY_NOTE_MS};
@@ -58,7 +57,7 @@ async fn attempt(node: &Node, team: &mut Team, ms: u64) -> Result<SourceCut, Str
     let mut topics = image
         .topics()
         .map(|it| (it.id, (it, Vec::new())))
-        .collect_map();
+        .collect::<BTreeMap<_, _>>();
     for place @ ((id, index), ..) in leaders(node, &image) {
         if let Some((topic, all)) = topics.get_mut(&id) {
             let unled = || {

@@ -12,7 +12,7 @@ use mainstem_backup::{
 };
 use mainstem_metadata::control::has_only_release_5;
 use mainstem_metadata::{MetadataImage, backup as keys};
-use mainstem_stdx::{SharedSort, lock};
+use mainstem_stdx::lock;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep_until};
@@ -86,7 +86,7 @@ pub(super) async fn upload_all(
         ));
         changed += usize::from(backlog > 0);
     }
-    keyed.shared_sort_by(|one, other| one.0.cmp(&other.0));
+    keyed.sort_by(|one, other| one.0.cmp(&other.0));
     let folder = head_store::folder(&image, &node.cluster_id);
     let packs = (changed > UNPACKED_MAX && has_only_release_5(&image))
         .then(|| Arc::new(Packs::new(&bucket.store, &folder, &stamp, node.node_id)));

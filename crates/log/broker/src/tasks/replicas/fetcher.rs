@@ -14,7 +14,6 @@ use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::fetch_request::ReplicaState;
 use mainstem_protocol::messages::{FetchRequest, FetchResponse};
 use mainstem_replication::FetchSize;
-use mainstem_stdx::OrderedMap;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinError;
 use tokio::task::coop::consume_budget;
@@ -44,7 +43,7 @@ pub(super) struct Fetcher {
     node: Arc<Node>,
     peers: Arc<Peers>,
     leader: i32,
-    members: OrderedMap<PartitionId, Member>,
+    members: BTreeMap<PartitionId, Member>,
     /// `None` during a round, so that a failure drops both.
     connection: Option<(Link, Session)>,
     log_starts: LogStarts,
@@ -173,7 +172,7 @@ impl Fetcher {
             node,
             peers,
             leader,
-            members: OrderedMap::new(),
+            members: BTreeMap::new(),
             connection: None,
             log_starts: LogStarts::default(),
             warnings: Warnings::default(),

@@ -3,7 +3,8 @@
 //! A round takes time for each partition, on both nodes, even if it has no records. So among thousands of quiet partitions, the busy ones
 //! get rounds of their own.
 
-use mainstem_stdx::OrderedMap;
+use std::collections::BTreeMap;
+
 use tokio::time::Instant;
 
 use super::limits::{LOAN_IDLE_MAX, LOAN_MEMBERS_MIN, LOAN_RESPONSES, LOAN_SHARE, LOAN_WINDOW};
@@ -12,9 +13,9 @@ use crate::replica::partition::{Offsets, PartitionId};
 #[derive(Debug, Default)]
 pub(super) struct Loans {
     /// Since when each partition's responses with records are counted, and their number.
-    fed: OrderedMap<PartitionId, (Instant, u32)>,
+    fed: BTreeMap<PartitionId, (Instant, u32)>,
     /// When each loan is reviewed, and the offsets at its last review.
-    lent: OrderedMap<PartitionId, (Instant, Option<Offsets>)>,
+    lent: BTreeMap<PartitionId, (Instant, Option<Offsets>)>,
 }
 
 impl Loans {

@@ -4,7 +4,6 @@ use mainstem_backup::RestorePoint;
 use mainstem_client::{Cluster, LogTable};
 use mainstem_metadata::own_names::{CONNECT_TOPICS, DEFINITIONS_TOPIC};
 use mainstem_protocol::Str;
-use mainstem_stdx::SharedSort;
 use serde_json::Value;
 
 use crate::failure::Failure;
@@ -40,7 +39,7 @@ pub(super) async fn check(
     if point.image.tables().any(|it| *it.topic == **topic) {
         readers.push(format!("connector table-{topic}"));
     }
-    readers.shared_sort();
+    readers.sort();
     readers.dedup();
     if readers.is_empty() {
         return Ok(());

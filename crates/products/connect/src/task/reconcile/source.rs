@@ -14,7 +14,6 @@ use mainstem_plugin::{
     RowFingerprints, SavedRows, Unchecked,
 };
 use mainstem_protocol::Str;
-use mainstem_stdx::{CollectMap, SharedSort};
 
 use super::{Comparison, verdict};
 use crate::task::stages::{Failure, Stages};
@@ -56,9 +55,11 @@ impl SourceEnds {
         let routes = all
             .iter()
             .map(|(topic, _)| route(topic.clone()))
-            .collect_map();
+            .collect::<BTreeMap<_, _>>();
         let others = tables.unchecked().into_keys();
-        let other_routes = others.map(|topic| route(topic.into())).collect_map();
+        let other_routes = others
+            .map(|topic| route(topic.into()))
+            .collect::<BTreeMap<_, _>>();
         let offsets = Follower::open(
             &of.topics.cluster,
             &of.topics.names.offsets,
@@ -210,7 +211,7 @@ impl SourceEnds {
 impl ReconcileEnds for SourceEnds {
     fn topics(&self) -> Vec<Str> {
         let mut topics = Vec::from_iter(self.routes.values().map(|topic| Str::from(&**topic)));
-        topics.shared_sort();
+        topics.sort();
         topics.dedup();
         topics
     }
@@ -267,7 +268,7 @@ impl ReconcileEnds for SourceEnds {
                 .map(|(topic, why)| (routed(topic), why)),
         );
         let mut topics = Vec::from_iter(self.routes.values());
-        topics.shared_sort();
+        topics.sort();
         let shared = topics.windows(2).filter(|pair| pair[0] == pair[1]);
         unchecked.extend(shared.map(|pair| {
             (

@@ -14,7 +14,6 @@ mod queries;
 
 use std::collections::BTreeMap;
 
-use mainstem_stdx::CollectMap;
 use serde::{Deserialize, Serialize};
 
 use super::differences::{Difference, Differences};
@@ -151,7 +150,7 @@ impl Script {
         let inputs = view.topics.values().zip(next.topics.values());
         let mut moved = inputs
             .map(|(own, next)| (&own.topic, &next.topic))
-            .collect_map();
+            .collect::<BTreeMap<_, _>>();
         moved.extend([
             (&view.topic, &next.topic),
             (&view.dead_letters, &next.dead_letters),

@@ -8,7 +8,6 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_stdx::CollectMap;
 use serde::{Deserialize, Serialize};
 
 use super::{JobReport, TimeReport};
@@ -111,7 +110,7 @@ impl Pace {
         let mut due = due
             .into_iter()
             .map(|it| (it.clone(), reports[it].clone()))
-            .collect_map();
+            .collect::<BTreeMap<_, _>>();
         self.carry(&reports, &waiting, &mut due, is_tick);
         for (name, report) in &due {
             self.writes += 1;
@@ -150,7 +149,7 @@ impl Pace {
         let at = own.committed_at_ms.unwrap_or(0);
         let others = names
             .filter_map(|name| Some((name.clone(), Counters::new(reports.get(name)?, at))))
-            .collect_map();
+            .collect::<BTreeMap<_, _>>();
         if let Some(report) = reports.get(&old).filter(|_| old != *first) {
             due.insert(old.clone(), report.clone());
         }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use datafusion::sql::sqlparser::ast::{Query, SelectItem};
 use mainstem_rows::schema::{Column, Format, TopicSchema};
-use mainstem_stdx::CollectSet;
 use mainstem_syntax::error::{ErrorClass, SqlError};
 use mainstem_syntax::statement::{FunctionService, Name, with_names};
 
@@ -53,7 +52,7 @@ fn is_by_position(
             SelectItem::ExprWithAlias { alias, .. } => Some(alias.value.to_lowercase()),
             _ => None,
         })
-        .collect_set();
+        .collect();
     names.len() == wanted.len()
         && wanted.iter().any(|(name, at)| names[*at] != *name)
         && names.iter().all(|name| match wanted.get(name) {

@@ -8,7 +8,6 @@ use futures::StreamExt;
 use mainstem_protocol::hash::partition_of_key;
 use mainstem_rows::encode::Cells;
 use mainstem_rows::schema::quoted;
-use mainstem_stdx::CollectMap;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::generated;
 
@@ -73,7 +72,10 @@ impl Session {
         keys: &RecordBatch,
         texts: &'a [String],
     ) -> Result<BTreeMap<&'a str, Option<i32>>, SqlError> {
-        let mut found = texts.iter().map(|it| (&**it, None)).collect_map();
+        let mut found = texts
+            .iter()
+            .map(|it| (&**it, None))
+            .collect::<BTreeMap<_, _>>();
         let columns = Vec::from_iter(
             keys.schema_ref()
                 .fields()

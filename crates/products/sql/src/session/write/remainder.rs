@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use mainstem_client::Record;
 use mainstem_rows::schema::{Column, identifier, named};
-use mainstem_stdx::SharedSort;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Name;
 use mainstem_views::registry::row_fields;
@@ -48,7 +47,7 @@ pub(super) async fn copy_fields(
         return Ok(());
     }
     let mut order = Vec::from_iter(0..places.len());
-    order.shared_sort_by_key(|at| places[*at]);
+    order.sort_by_key(|at| places[*at]);
     let (mut next, mut ends, mut bytes) = (BTreeMap::new(), BTreeMap::new(), 0);
     for (partition, offset) in order.iter().map(|at| places[*at]) {
         let place = (target.rows.topic.as_str().into(), partition);

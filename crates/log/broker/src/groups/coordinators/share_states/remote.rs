@@ -3,6 +3,7 @@
 //! Each request takes a connection, so only a few are in flight for each node. Operations that wait meanwhile share the next request, if they have the
 //! same group and type. They may overtake each other.
 
+use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::sync::{Arc, Mutex};
 
@@ -13,7 +14,7 @@ use mainstem_protocol::messages::{
     DeleteShareGroupStateRequest, InitializeShareGroupStateRequest, ReadShareGroupStateRequest,
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
 };
-use mainstem_stdx::{OrderedMap, lock};
+use mainstem_stdx::lock;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
@@ -26,7 +27,7 @@ use crate::runtime::tasks::erased;
 pub(super) struct Remote {
     pub(super) deployment: Deployment,
     runtime: Handle,
-    queues: Mutex<OrderedMap<i32, Queue>>,
+    queues: Mutex<BTreeMap<i32, Queue>>,
 }
 
 #[derive(Debug, Default)]
