@@ -13,12 +13,12 @@ pub use site::{Home, Site};
 /// An option that the user must change.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{option}: {message}")]
-pub struct Problem {
+pub struct InvalidOption {
     pub option: String,
     pub message: String,
 }
 
-impl Problem {
+impl InvalidOption {
     pub fn new(option: &str, message: impl Into<String>) -> Self {
         Self {
             option: option.to_owned(),
@@ -37,9 +37,9 @@ pub enum Files {
 
 impl Files {
     /// Returns the absolute form of the path in an option, if it is permitted. The file needn't exist.
-    pub fn permit(&self, option: &str, path: &str) -> Result<PathBuf, Problem> {
+    pub fn permit(&self, option: &str, path: &str) -> Result<PathBuf, InvalidOption> {
         self.permit_path(Path::new(path))
-            .map_err(|message| Problem::new(option, message))
+            .map_err(|message| InvalidOption::new(option, message))
     }
 
     /// Returns the path to open, or the reason for a refusal. The file needn't exist.

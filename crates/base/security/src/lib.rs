@@ -12,5 +12,5 @@ pub mod redact;
 pub mod sasl;
 pub mod tls;
 
-pub use files::{Files, Home, Problem, Site};
+pub use files::{Files, Home, InvalidOption, Site};
 pub use network::network_of;

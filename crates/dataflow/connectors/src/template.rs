@@ -2,7 +2,7 @@
 //!
 //! Invariant: a placeholder inside a topic or a key stays text.
 
-use mainstem_plugin::{Config, Problem};
+use mainstem_plugin::{Config, InvalidOption};
 
 const TOPIC: &str = "${topic}";
 pub const KEY: &str = "${key}";
@@ -13,11 +13,11 @@ pub struct Template {
 }
 
 impl Template {
-    pub fn new(config: &Config, option: &str) -> Result<Self, Problem> {
+    pub fn new(config: &Config, option: &str) -> Result<Self, InvalidOption> {
         let parts = config.text(option).split(KEY).map(str::to_owned).collect();
         let template = Self { parts };
         match template.fill("a", "a").contains("${") {
-            true => Err(Problem::new(
+            true => Err(InvalidOption::new(
                 option,
                 format!("the only placeholders are {TOPIC} and {KEY}"),
             )),

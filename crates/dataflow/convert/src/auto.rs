@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use mainstem_plugin::{
-    BadRecord, Config, ConvertError, Converter, Datum, Kind, OptionDef, OptionType, Part, Pending,
-    Plugin, Problem, Schema, Value,
+    BadRecord, Config, ConvertError, Converter, Datum, InvalidOption, Kind, OptionDef, OptionType,
+    Part, Pending, Plugin, Schema, Value,
 };
 use mainstem_schema::SchemaType;
 use mainstem_schema::client::RegistryClient;
@@ -47,7 +47,7 @@ struct Registered {
     wanted: Option<SchemaId>,
 }
 
-fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, Problem> {
+fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, InvalidOption> {
     let options = [
         (URL, config.text(URL)),
         ("replace.null.with.default", "false"),
@@ -61,7 +61,7 @@ fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, Problem> {
         None => None,
         Some(url) => Some(Registered {
             client: RegistryClient::new(url)
-                .map_err(|error| Problem::new(URL, error.to_string()))?,
+                .map_err(|error| InvalidOption::new(URL, error.to_string()))?,
             converters: [
                 (SchemaType::Avro, build(avro::PLUGIN)?),
                 (SchemaType::Json, build(json_schema::PLUGIN)?),

@@ -8,8 +8,8 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use mainstem_plugin::OptionType::{self, Boolean, Choice, List, Password};
 use mainstem_plugin::{
-    BadRecord, Config, ConvertError, Converter, Datum, Field, Kind, OptionDef, Part, Pending,
-    Plugin, Problem, Schema, Value,
+    BadRecord, Config, ConvertError, Converter, Datum, Field, InvalidOption, Kind, OptionDef, Part,
+    Pending, Plugin, Schema, Value,
 };
 
 use self::attributes::Layout;
@@ -101,13 +101,13 @@ struct CloudEvents {
     decoded: SchemaCache<SchemaCache<Arc<Schema>>>,
 }
 
-fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, Problem> {
+fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, InvalidOption> {
     if config
         .list("metadata.source")
         .iter()
         .any(|it| it.ends_with("header") && !it.starts_with("traceparent:"))
     {
-        return Err(Problem::new(
+        return Err(InvalidOption::new(
             "metadata.source",
             "attributes from headers aren't supported; use value",
         ));
@@ -120,7 +120,7 @@ fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, Problem> {
         ("json", _) => (Formats::AvroInJson, "avro.", avro::PLUGIN),
         (_, "avro") => (Formats::Avro, "avro.", avro::PLUGIN),
         _ => {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 "data.serializer.type",
                 "an event in Avro needs data in Avro",
             ));
@@ -139,7 +139,7 @@ fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, Problem> {
     Ok(Box::new(CloudEvents {
         formats,
         inner: inner.map_err(|problem| {
-            Problem::new(&[prefix, &problem.option].concat(), problem.message)
+            InvalidOption::new(&[prefix, &problem.option].concat(), problem.message)
         })?,
         registry: format!("{scheme}://{}", place.trim_end_matches('/')),
         config: config.clone(),

@@ -14,8 +14,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    BadRecord, Config, ConvertError, Converter, Datum, OptionDef, OptionType, Part, Plugin,
-    Problem, Schema, Value,
+    BadRecord, Config, ConvertError, Converter, Datum, InvalidOption, OptionDef, OptionType, Part,
+    Plugin, Schema, Value,
 };
 
 use self::error::JsonError;
@@ -94,7 +94,7 @@ struct JsonConverter {
     parsed_bytes: usize,
 }
 
-fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, Problem> {
+fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, InvalidOption> {
     let has_envelope = config.boolean("schemas.enable");
     let replaces_null = config.boolean("replace.null.with.default");
     let decimals = match config.text("decimal.format") {
@@ -107,7 +107,7 @@ fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, Problem> {
     let fixed_schema = content.map(|text| Scanner::whole(text.as_bytes(), schema::read));
     let fixed_schema = fixed_schema
         .transpose()
-        .map_err(|cause| Problem::new("schema.content", cause.to_string()))?;
+        .map_err(|cause| InvalidOption::new("schema.content", cause.to_string()))?;
     Ok(Box::new(JsonConverter {
         is_key: matches!(part, Part::Key),
         has_envelope,

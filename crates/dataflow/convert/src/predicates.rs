@@ -1,6 +1,6 @@
 //! Apache's predicates. The runtime applies `negate`.
 
-use mainstem_plugin::{OptionDef, OptionType, Plugin, Predicate, Problem, Record};
+use mainstem_plugin::{InvalidOption, OptionDef, OptionType, Plugin, Predicate, Record};
 
 use crate::java;
 
@@ -51,6 +51,8 @@ impl<F: Fn(&Record) -> bool> Predicate for Test<F> {
     }
 }
 
-fn predicate(test: impl Fn(&Record) -> bool + 'static) -> Result<Box<dyn Predicate>, Problem> {
+fn predicate(
+    test: impl Fn(&Record) -> bool + 'static,
+) -> Result<Box<dyn Predicate>, InvalidOption> {
     Ok(Box::new(Test(test)))
 }

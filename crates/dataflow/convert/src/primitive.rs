@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    BadRecord, ConvertError, Converter, Datum, Kind, OptionDef, OptionType, Plugin, Problem,
+    BadRecord, ConvertError, Converter, Datum, InvalidOption, Kind, OptionDef, OptionType, Plugin,
     Schema, Value,
 };
 
@@ -53,7 +53,7 @@ pub const DOUBLE: Plugin<dyn Converter> =
 
 struct Primitive(Arc<Schema>);
 
-fn new(kind: Kind) -> Result<Box<dyn Converter>, Problem> {
+fn new(kind: Kind) -> Result<Box<dyn Converter>, InvalidOption> {
     Ok(Box::new(Primitive(Schema::new(kind).optional().into())))
 }
 

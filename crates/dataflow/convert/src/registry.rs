@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use mainstem_plugin::{
-    BadRecord, Config, ConvertError, Converter, Datum, Error, Kind, Part, Pending, Problem, Schema,
-    Value,
+    BadRecord, Config, ConvertError, Converter, Datum, Error, InvalidOption, Kind, Part, Pending,
+    Schema, Value,
 };
 use mainstem_schema::SchemaType;
 use mainstem_schema::client::{ClientError, RegistryClient};
@@ -114,7 +114,11 @@ impl Exchange {
 
 impl<F: Format> RegistryConverter<F> {
     /// The table of `config` comes from [`with_shared_options`].
-    pub fn boxed(format: F, config: &Config, part: Part) -> Result<Box<dyn Converter>, Problem> {
+    pub fn boxed(
+        format: F,
+        config: &Config,
+        part: Part,
+    ) -> Result<Box<dyn Converter>, InvalidOption> {
         let primitives = [
             Kind::Boolean,
             Kind::Int64,
@@ -291,8 +295,8 @@ fn refusal(request: &Request, error: ClientError) -> Result<BadRecord, Error> {
         _ if error.is_retriable() => return Err(Error::retry(error)),
         ClientError::Refused {
             status: 401 | 403, ..
-        } => return Err(Problem::new("basic.auth.user.info", error.to_string()).into()),
-        _ => return Err(Problem::new("schema.registry.url", error.to_string()).into()),
+        } => return Err(InvalidOption::new("basic.auth.user.info", error.to_string()).into()),
+        _ => return Err(InvalidOption::new("schema.registry.url", error.to_string()).into()),
     }
     Ok(BadRecord(match request {
         Request::Schema(id) => format!("cannot fetch schema {id}: {error}"),

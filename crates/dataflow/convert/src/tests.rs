@@ -1,7 +1,7 @@
 //! Runs cases.txt, whose first lines explain its format. `UPDATE=1` rewrites the expected output.
 
 use mainstem_plugin::{
-    Config, ConvertError, Converter, Datum, Header, Part, Plugin, Problem, Record,
+    Config, ConvertError, Converter, Datum, Header, InvalidOption, Part, Plugin, Record,
 };
 use mainstem_stdx::transcript;
 
@@ -78,7 +78,7 @@ fn run(command: &str) -> String {
     outputs.collect()
 }
 
-fn stage(words: &[&str], options: &Options) -> Result<Stage, Problem> {
+fn stage(words: &[&str], options: &Options) -> Result<Stage, InvalidOption> {
     let mut notation = Notation::new();
     Ok(match words {
         ["convert", from, to] => {
@@ -116,7 +116,7 @@ fn build<T: ?Sized>(
     name: &str,
     options: &Options,
     prefix: &str,
-) -> Result<Box<T>, Problem> {
+) -> Result<Box<T>, InvalidOption> {
     let (name, part) = name.split_once('$').unwrap_or((name, ""));
     let plugin = table
         .iter()

@@ -31,7 +31,7 @@ mod timestamp_router;
 mod value_to_key;
 
 use mainstem_plugin::{
-    BadRecord, Config, OptionDef, OptionType, Plugin, Problem, Record, Transform,
+    BadRecord, Config, InvalidOption, OptionDef, OptionType, Plugin, Record, Transform,
 };
 
 use self::error::Result;
@@ -69,7 +69,7 @@ const REPLACE_NULL: OptionDef = OptionDef::new(
     "A null becomes the default of its field.",
 );
 
-type Built = Result<Box<dyn Transform>, Problem>;
+type Built = Result<Box<dyn Transform>, InvalidOption>;
 
 struct Step<F>(F);
 
@@ -91,9 +91,9 @@ fn retain(apply: impl FnMut(&mut Record) -> Result<bool> + 'static) -> Built {
 }
 
 /// A list that must not be empty.
-fn names(config: &Config, option: &str) -> Result<Vec<String>, Problem> {
+fn names(config: &Config, option: &str) -> Result<Vec<String>, InvalidOption> {
     match config.list(option).as_slice() {
-        [] => Err(Problem::new(option, "the list must not be empty")),
+        [] => Err(InvalidOption::new(option, "the list must not be empty")),
         names => Ok(names.iter().map(ToString::to_string).collect()),
     }
 }
@@ -107,13 +107,13 @@ fn filled(config: &Config, option: &str) -> Option<String> {
 }
 
 /// Refuses options of the Java original that would change the result.
-fn refuse(config: &Config, unsupported: &[&str]) -> Result<(), Problem> {
+fn refuse(config: &Config, unsupported: &[&str]) -> Result<(), InvalidOption> {
     let options = config.with_prefix("");
     match unsupported
         .iter()
         .find(|option| options.contains_key(**option))
     {
-        Some(option) => Err(Problem::new(
+        Some(option) => Err(InvalidOption::new(
             option,
             "this option isn't supported; remove it",
         )),

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use mainstem_plugin::OptionType::{self, Choice, Double, Int, Password};
-use mainstem_plugin::{Call, Config, Context, Error, Function, OptionDef, Pending, Problem};
+use mainstem_plugin::{Call, Config, Context, Error, Function, InvalidOption, OptionDef, Pending};
 use reqwest::Method;
 use reqwest::header::HeaderValue;
 use tokio::time::Instant;
@@ -96,14 +96,14 @@ const OWN: &[OptionDef] = &[
 ];
 
 /// Checks what the table can't express. `arguments` is their number, if it is known.
-pub fn check(config: &Config, arguments: Option<usize>) -> Result<(), Problem> {
+pub fn check(config: &Config, arguments: Option<usize>) -> Result<(), InvalidOption> {
     options::check(config)?;
     ResponseRules::new(config, false)?;
     bearer(config)?;
     let api = Api::new(config)?;
     api.url(config.text("url"))?;
     match api.takes_one_text() && arguments != Some(1) {
-        true => Err(Problem::new(
+        true => Err(InvalidOption::new(
             "api",
             "a model takes exactly one argument; join several texts first",
         )),
@@ -111,14 +111,14 @@ pub fn check(config: &Config, arguments: Option<usize>) -> Result<(), Problem> {
     }
 }
 
-fn bearer(config: &Config) -> Result<Option<HeaderValue>, Problem> {
+fn bearer(config: &Config) -> Result<Option<HeaderValue>, InvalidOption> {
     if config.get(KEY).is_some() && config.text("auth.type") != "NONE" {
-        return Err(Problem::new(KEY, "set either this or auth.type"));
+        return Err(InvalidOption::new(KEY, "set either this or auth.type"));
     }
     let header = config.get(KEY).map(|key| format!("Bearer {key}").parse());
     header
         .transpose()
-        .map_err(|_| Problem::new(KEY, "expected one line"))
+        .map_err(|_| InvalidOption::new(KEY, "expected one line"))
 }
 
 /// Checks the address, and sends nothing. The name in `context` is part of each key.

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use mainstem_plugin::{Error, Problem};
+use mainstem_plugin::{Error, InvalidOption};
 use mainstem_security::http::{self, HttpPeer, Trust};
 use reqwest::header::HeaderMap;
 use reqwest::{Client, RequestBuilder, Url};
@@ -69,11 +69,11 @@ pub async fn send(request: RequestBuilder) -> Result<Response, HttpError> {
 }
 
 /// The path of the result ends with a slash.
-pub fn base_url(option: &str, text: &str) -> Result<Url, Problem> {
+pub fn base_url(option: &str, text: &str) -> Result<Url, InvalidOption> {
     let url = Url::parse(&format!("{}/", text.trim_end_matches('/'))).ok();
     url.filter(|url| matches!(url.scheme(), "http" | "https"))
         .ok_or_else(|| {
-            Problem::new(
+            InvalidOption::new(
                 option,
                 "expected a URL that starts with http:// or https://",
             )

@@ -1,7 +1,7 @@
 //! The options that the HTTP sink and functions share: headers, retries, timeouts, logins and TLS.
 
 use mainstem_plugin::OptionType::{self, Choice, Int, List, Password};
-use mainstem_plugin::{Config, OptionDef, Problem};
+use mainstem_plugin::{Config, InvalidOption, OptionDef};
 use reqwest::header::{CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue, TRANSFER_ENCODING};
 
 const TEXT: OptionType = OptionType::String;
@@ -114,7 +114,7 @@ pub const fn after<const N: usize>(own: &[OptionDef]) -> [OptionDef; N] {
     all
 }
 
-pub fn check(config: &Config) -> Result<(), Problem> {
+pub fn check(config: &Config) -> Result<(), InvalidOption> {
     headers(config)?;
     if config.text("auth.type") == "OAUTH2" {
         crate::http::base_url(TOKEN_URL, config.text(TOKEN_URL))?;
@@ -123,7 +123,7 @@ pub fn check(config: &Config) -> Result<(), Problem> {
 }
 
 /// The headers that are the same in each request.
-pub(crate) fn headers(config: &Config) -> Result<HeaderMap, Problem> {
+pub(crate) fn headers(config: &Config) -> Result<HeaderMap, InvalidOption> {
     let separator = config
         .get("header.separator")
         .filter(|it| !it.is_empty())
@@ -134,7 +134,7 @@ pub(crate) fn headers(config: &Config) -> Result<HeaderMap, Problem> {
             let added = header(text).and_then(|(name, value)| headers.try_append(name, value).ok());
             let expected =
                 "expected NAME:VALUE on one line, and no header that Mainstem sets itself";
-            added.ok_or_else(|| Problem::new(option, expected))?;
+            added.ok_or_else(|| InvalidOption::new(option, expected))?;
         }
     }
     Ok(headers)

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use mainstem_plugin::{Config, Problem};
+use mainstem_plugin::{Config, InvalidOption};
 use reqwest::Method;
 
 use crate::limits::RETRY_AFTER_MAX;
@@ -40,7 +40,7 @@ pub struct ResponseRules {
 
 impl ResponseRules {
     /// With `has_key_in_url`, a 404 may be the fault of a record.
-    pub fn new(config: &Config, has_key_in_url: bool) -> Result<Self, Problem> {
+    pub fn new(config: &Config, has_key_in_url: bool) -> Result<Self, InvalidOption> {
         const OPTION: &str = "retry.on.status.codes";
         let range = |text: &str| match text.split_once('-').unwrap_or((text, text)) {
             (first, "") => Some(first.parse().ok()?..=u16::MAX),
@@ -51,7 +51,7 @@ impl ResponseRules {
         let retried: Option<_> = config.list(OPTION).into_iter().map(range).collect();
         Ok(Self {
             retried: retried.ok_or_else(|| {
-                Problem::new(
+                InvalidOption::new(
                     OPTION,
                     "expected statuses and ranges, such as 429,502-504,507-",
                 )

@@ -2,7 +2,7 @@
 
 use crate::Pending;
 use crate::context::Context;
-use crate::error::Problem;
+use crate::error::InvalidOption;
 use crate::far_end::FarEnd;
 use crate::options::{Config, OptionDef};
 use crate::sink::Sink;
@@ -19,7 +19,7 @@ pub struct Connector {
     pub readme: &'static str,
     pub options: &'static [OptionDef],
     /// Checks what the table can't express, without I/O. It is called only if each option is valid by itself.
-    pub check: fn(&Config) -> Result<(), Problem>,
+    pub check: fn(&Config) -> Result<(), InvalidOption>,
     /// How many tasks are of use. `tasks.max` may lower this.
     pub tasks_max: fn(&Config) -> usize,
     /// The file or directory that it reads or writes on its worker's machine. In a cluster, its tasks stay on that machine.

@@ -2,7 +2,7 @@
 //!
 //! Their texts appear in the status of a task, so they name the cause and the remedy, and never contain a secret.
 
-pub use mainstem_security::Problem;
+pub use mainstem_security::InvalidOption;
 
 /// Any error. A plugin usually passes an enum of its own.
 type Cause = Box<dyn std::error::Error + Send + Sync>;
@@ -25,7 +25,7 @@ pub enum Error {
     #[error(transparent)]
     Retry(Cause),
     #[error(transparent)]
-    Config(#[from] Problem),
+    Config(#[from] InvalidOption),
     /// Somebody must act. The task stays failed until it is restarted.
     #[error(transparent)]
     Fatal(Cause),

@@ -19,7 +19,7 @@ mod trial;
 pub use connector::{Connector, Direction, Extras, Guarantee, Release, RowKey, Trial};
 pub use context::Context;
 pub use data::{Datum, Field, Kind, Schema, Value, logical};
-pub use error::{BadRecord, Error, Problem};
+pub use error::{BadRecord, Error, InvalidOption};
 pub use far_end::{
     Captured, Copied, FarEnd, NO_REPAIR, SavedRows, TargetWriter, Unchecked, UndoCounts,
 };

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::error::Problem;
+use crate::error::InvalidOption;
 
 /// Options as the user wrote them.
 pub type Properties = BTreeMap<String, String>;
@@ -123,21 +123,21 @@ impl Config {
     pub fn parse(
         table: &'static [OptionDef],
         properties: &Properties,
-    ) -> Result<Self, Vec<Problem>> {
+    ) -> Result<Self, Vec<InvalidOption>> {
         let (mut values, mut problems) = (properties.clone(), Vec::new());
         for option in table {
             let name = option.name;
             match properties.get(name).map(String::as_str).or(option.default) {
                 Some(value) => match option.normalize(value) {
                     Ok(value) => drop(values.insert(name.to_owned(), value.to_owned())),
-                    Err(expected) => problems.push(Problem::new(
+                    Err(expected) => problems.push(InvalidOption::new(
                         name,
                         format!(
                             "Invalid value {value} for configuration {name}: expected {expected}"
                         ),
                     )),
                 },
-                None if option.is_required => problems.push(Problem::new(
+                None if option.is_required => problems.push(InvalidOption::new(
                     name,
                     format!(
                         "Missing required configuration \"{name}\" which has no default value."
@@ -153,7 +153,10 @@ impl Config {
     }
 
     /// Like [`Self::parse`], for options in a list.
-    pub fn of(table: &'static [OptionDef], pairs: &[(&str, &str)]) -> Result<Self, Vec<Problem>> {
+    pub fn of(
+        table: &'static [OptionDef],
+        pairs: &[(&str, &str)],
+    ) -> Result<Self, Vec<InvalidOption>> {
         let owned = pairs
             .iter()
             .map(|&(name, value)| (name.to_owned(), value.to_owned()));

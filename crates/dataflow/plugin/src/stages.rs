@@ -2,7 +2,7 @@
 
 use crate::Pending;
 use crate::data::Datum;
-use crate::error::{BadRecord, Problem};
+use crate::error::{BadRecord, InvalidOption};
 use crate::function::Caller;
 use crate::options::{Config, OptionDef};
 use crate::record::Record;
@@ -24,7 +24,7 @@ pub struct Plugin<T: ?Sized> {
     pub has_parts: bool,
     pub options: &'static [OptionDef],
     /// Does no I/O, so validation calls it, too.
-    pub new: fn(&Config, Part) -> Result<Box<T>, Problem>,
+    pub new: fn(&Config, Part) -> Result<Box<T>, InvalidOption>,
 }
 
 /// True if Kafka Connect accepts a name for a class. `a.b.FileSinkConnector` is also called `FileSinkConnector` and `FileSink`.

@@ -8,7 +8,7 @@ use mainstem_jobs::{
 };
 use mainstem_outbound::function;
 use mainstem_plugin::{
-    Call, Config, Context, Error, Files, Function, OptionType, Problem, Properties,
+    Call, Config, Context, Error, Files, Function, InvalidOption, OptionType, Properties,
 };
 use mainstem_protocol::Str;
 use mainstem_syntax::error::SqlError;
@@ -66,7 +66,7 @@ impl ServiceOptions {
         }
     }
 
-    fn checked(&self, properties: &Properties) -> Result<Config, Problem> {
+    fn checked(&self, properties: &Properties) -> Result<Config, InvalidOption> {
         let config =
             Config::parse(function::OPTIONS, properties).map_err(|mut all| all.swap_remove(0))?;
         function::check(&config, Some(self.arguments)).map(|()| config)

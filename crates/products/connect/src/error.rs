@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use mainstem_access::Denied;
 use mainstem_client::stored::StoredValueError;
 use mainstem_client::{ClientError, ReadError, SendError, TransactionError};
-use mainstem_plugin::Problem;
+use mainstem_plugin::InvalidOption;
 
 use crate::limits::{REDRIVES_PER_USER, TRIALS_MAX};
 
@@ -34,7 +34,7 @@ pub(crate) enum RequestError {
     #[error("Connector {0} already exists")]
     Exists(String),
     #[error("Connector configuration is invalid and contains the following {} error(s):\n{}\nYou can also find the above list of errors at the endpoint `/connector-plugins/{{connectorType}}/config/validate`", .0.len(), lines(.0))]
-    Invalid(Vec<Problem>),
+    Invalid(Vec<InvalidOption>),
     #[error(
         "Connector name configuration ({config}) doesn't match connector name in the URL ({url})"
     )]
@@ -140,8 +140,8 @@ impl RequestError {
 }
 
 /// A line for each problem. Each names its option once.
-pub(crate) fn lines(problems: &[Problem]) -> String {
-    let line = |problem: &Problem| match problem.message.contains(&problem.option) {
+pub(crate) fn lines(problems: &[InvalidOption]) -> String {
+    let line = |problem: &InvalidOption| match problem.message.contains(&problem.option) {
         true => problem.message.clone(),
         false => problem.to_string(),
     };

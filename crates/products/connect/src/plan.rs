@@ -9,7 +9,8 @@ pub(crate) mod secrets;
 
 use mainstem_access::{Denied, Operation, Permissions, Resource};
 use mainstem_plugin::{
-    Config, Connector, Converter, Direction, Files, Part, Plugin, Predicate, Problem, Transform,
+    Config, Connector, Converter, Direction, Files, InvalidOption, Part, Plugin, Predicate,
+    Transform,
 };
 use mainstem_protocol::Str;
 use mainstem_stdx::Secret;
@@ -93,7 +94,7 @@ pub(crate) struct Chosen<T: ?Sized + 'static> {
 }
 
 impl<T: ?Sized> Chosen<T> {
-    pub(crate) fn build(&self) -> Result<Box<T>, Problem> {
+    pub(crate) fn build(&self) -> Result<Box<T>, InvalidOption> {
         (self.plugin.new)(&self.config, self.part)
     }
 }
@@ -191,7 +192,7 @@ impl Plan {
     }
 
     /// The problem, if both connectors need something that only one may use.
-    pub(crate) fn clash(&self, other: &Self) -> Option<Problem> {
+    pub(crate) fn clash(&self, other: &Self) -> Option<InvalidOption> {
         let exclusive = self
             .connector
             .options
@@ -211,7 +212,7 @@ impl Plan {
             other.name(),
             names.join(", ")
         );
-        is_same.then(|| Problem::new(last, message))
+        is_same.then(|| InvalidOption::new(last, message))
     }
 
     /// The first transform of a source whose effect on a row `reconcile` can't repeat.

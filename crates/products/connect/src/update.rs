@@ -1,7 +1,7 @@
 //! Checks a connector's configuration, and decides which records store it.
 
 use mainstem_access::{Caller, Permissions};
-use mainstem_plugin::{Problem, Properties};
+use mainstem_plugin::{InvalidOption, Properties};
 
 use crate::error::RequestError;
 use crate::plan::{Plan, check};
@@ -64,7 +64,7 @@ impl Update {
         if service.site.is_in_cluster()
             && let Err(cause) = service.environment.files.permit_path(real.as_ref())
         {
-            let problem = Problem::new("connector.class", self.plan.secrets.hide(&cause));
+            let problem = InvalidOption::new("connector.class", self.plan.secrets.hide(&cause));
             return Err(RequestError::Invalid(vec![problem]));
         }
         let home = service.site.home_of(real.as_ref());

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_convert::java::whole_match;
-use mainstem_plugin::{Config, Problem};
+use mainstem_plugin::{Config, InvalidOption};
 use regex::Regex;
 
 use super::lost_values::LostValues;
@@ -40,7 +40,7 @@ pub struct Filter {
 
 impl Rules {
     /// `container` is the options' word for what holds tables: `schema` or `database`.
-    pub fn new(config: &Config, container: &str) -> Result<Self, Problem> {
+    pub fn new(config: &Config, container: &str) -> Result<Self, InvalidOption> {
         check(config)?;
         check_signals(config)?;
         let heartbeat = Duration::from_millis(config.number("heartbeat.interval.ms"));
@@ -161,7 +161,7 @@ impl Rules {
 
 impl Filter {
     /// An empty list allows everything.
-    fn include(config: &Config, option: &str) -> Result<Self, Problem> {
+    fn include(config: &Config, option: &str) -> Result<Self, InvalidOption> {
         let patterns = patterns(option, config.text(option))?;
         Ok(Self {
             is_include: !patterns.is_empty(),
@@ -169,14 +169,14 @@ impl Filter {
         })
     }
 
-    pub fn exclude(config: &Config, option: &str) -> Result<Self, Problem> {
+    pub fn exclude(config: &Config, option: &str) -> Result<Self, InvalidOption> {
         Ok(Self {
             patterns: patterns(option, config.text(option))?,
             is_include: false,
         })
     }
 
-    fn either(config: &Config, kind: &str) -> Result<Self, Problem> {
+    fn either(config: &Config, kind: &str) -> Result<Self, InvalidOption> {
         let (include, exclude) = (
             format!("{kind}.include.list"),
             format!("{kind}.exclude.list"),
@@ -184,7 +184,7 @@ impl Filter {
         match (config.text(&include), config.text(&exclude)) {
             (_, "") => Self::include(config, &include),
             ("", _) => Self::exclude(config, &exclude),
-            _ => Err(Problem::new(
+            _ => Err(InvalidOption::new(
                 &exclude,
                 format!("set either this or {include}, not both"),
             )),
@@ -225,14 +225,14 @@ pub fn require(
     option: &str,
     expected: &str,
     is_valid: fn(&str) -> bool,
-) -> Result<(), Problem> {
+) -> Result<(), InvalidOption> {
     match is_valid(config.text(option)) {
         true => Ok(()),
-        false => Err(Problem::new(option, format!("expected {expected}"))),
+        false => Err(InvalidOption::new(option, format!("expected {expected}"))),
     }
 }
 
-fn check(config: &Config) -> Result<(), Problem> {
+fn check(config: &Config) -> Result<(), InvalidOption> {
     crate::unsupported::refuse(config, UNSUPPORTED)?;
     for option in ["topic.prefix", "topic.delimiter", "topic.heartbeat.prefix"] {
         require(
@@ -248,7 +248,7 @@ fn check(config: &Config) -> Result<(), Problem> {
     })
 }
 
-fn check_signals(config: &Config) -> Result<(), Problem> {
+fn check_signals(config: &Config) -> Result<(), InvalidOption> {
     if config.text(SIGNAL_TABLE.name).is_empty() {
         return Ok(());
     }
@@ -277,20 +277,23 @@ fn check_signals(config: &Config) -> Result<(), Problem> {
 }
 
 /// A regular expression that must match a whole name, in any case.
-pub fn pattern(option: &str, text: &str) -> Result<Regex, Problem> {
+pub fn pattern(option: &str, text: &str) -> Result<Regex, InvalidOption> {
     whole_match(option, &format!("(?i){}", text.trim()))
 }
 
-fn patterns(option: &str, list: &str) -> Result<Vec<Regex>, Problem> {
+fn patterns(option: &str, list: &str) -> Result<Vec<Regex>, InvalidOption> {
     let items = list.split(',').filter(|item| !item.trim().is_empty());
     items.map(|item| pattern(option, item)).collect()
 }
 
-fn keys(config: &Config) -> Result<Vec<(Regex, Vec<Regex>)>, Problem> {
+fn keys(config: &Config) -> Result<Vec<(Regex, Vec<Regex>)>, InvalidOption> {
     const OPTION: &str = "message.key.columns";
     let parse = |entry: &str| match entry.rsplit_once(':') {
         Some((table, columns)) => Ok((pattern(OPTION, table)?, patterns(OPTION, columns)?)),
-        None => Err(Problem::new(OPTION, "expected schema.table:column,column")),
+        None => Err(InvalidOption::new(
+            OPTION,
+            "expected schema.table:column,column",
+        )),
     };
     config
         .text(OPTION)

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use mainstem_plugin::OptionType::{Boolean, Choice, Int, List, Password, String as Text};
-use mainstem_plugin::{Config, OptionDef, Problem};
+use mainstem_plugin::{Config, InvalidOption, OptionDef};
 use percent_encoding::percent_decode_str;
 use reqwest::Url;
 
@@ -141,7 +141,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    pub(super) fn read(config: &Config) -> Result<Self, Problem> {
+    pub(super) fn read(config: &Config) -> Result<Self, InvalidOption> {
         crate::unsupported::refuse(config, UNSUPPORTED)?;
         let mut server = match (config.get(URL), config.text("hostname")) {
             (Some(url), "") => http::base_url(URL, url)?,
@@ -153,18 +153,18 @@ impl Settings {
                 };
                 let url = Url::parse(&format!("{scheme}://{host}:{}", config.text("port")));
                 url.map_err(|_| {
-                    Problem::new("hostname", "expected a name or an address, without a port")
+                    InvalidOption::new("hostname", "expected a name or an address, without a port")
                 })?
             }
             _ => {
-                return Err(Problem::new(
+                return Err(InvalidOption::new(
                     "hostname",
                     format!("set either this to the name of the server, or {URL}"),
                 ));
             }
         };
         if server.query().is_some() {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 URL,
                 format!("it has no parameters; use {SETTINGS}"),
             ));
@@ -184,7 +184,7 @@ impl Settings {
             .keys()
             .find(|name| OWN_SETTINGS.iter().any(|own| name.starts_with(own)))
         {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 SETTINGS,
                 format!("the sink sets {name} itself; remove it"),
             ));
@@ -213,10 +213,10 @@ impl Settings {
     }
 }
 
-fn pairs(config: &Config, option: &str) -> Result<BTreeMap<String, String>, Problem> {
+fn pairs(config: &Config, option: &str) -> Result<BTreeMap<String, String>, InvalidOption> {
     let pair = |text: &str| match text.split_once('=') {
         Some((name, value)) => Ok((name.trim().to_owned(), value.trim().to_owned())),
-        None => Err(Problem::new(
+        None => Err(InvalidOption::new(
             option,
             "expected pairs of NAME=VALUE, with commas",
         )),

@@ -1,7 +1,7 @@
 //! The options of the generator.
 
 use mainstem_plugin::OptionType::{self, Choice, Double, Int};
-use mainstem_plugin::{Config, OptionDef, Problem};
+use mainstem_plugin::{Config, InvalidOption, OptionDef};
 
 use super::content::{Content, FILE};
 use super::limits::{EVENTS_PER_TASK_MAX, TIME_MS_MAX};
@@ -104,19 +104,19 @@ pub const OPTIONS: &[OptionDef] = &[
     ),
 ];
 
-pub fn check(config: &Config) -> Result<(), Problem> {
+pub fn check(config: &Config) -> Result<(), InvalidOption> {
     let given = ["quickstart", "schema.string", FILE]
         .into_iter()
         .filter(|option| !config.text(option).is_empty());
     if given.count() != 1 {
-        return Err(Problem::new(
+        return Err(InvalidOption::new(
             "quickstart",
             "set exactly one of quickstart, schema.string and schema.filename",
         ));
     }
     for option in ["skew", "late.share", "broken.share"] {
         if !(0.0..=1.0).contains(&config.number::<f64>(option)) {
-            return Err(Problem::new(option, "expected a number from 0 to 1"));
+            return Err(InvalidOption::new(option, "expected a number from 0 to 1"));
         }
     }
     match config.text(FILE) {

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use mainstem_convert::avro::AvroDecoder;
-use mainstem_plugin::{BadRecord, Config, Context, Datum, Problem, Record, Value};
+use mainstem_plugin::{BadRecord, Config, Context, Datum, InvalidOption, Record, Value};
 use mainstem_schema::avro;
 use mainstem_stdx::SeededRng;
 
@@ -36,7 +36,7 @@ pub struct Content {
 }
 
 impl Content {
-    pub fn load(context: &Context) -> Result<Self, Problem> {
+    pub fn load(context: &Context) -> Result<Self, InvalidOption> {
         let config = &context.config;
         match config.text(FILE) {
             "" => Self::without_file(config),
@@ -46,7 +46,7 @@ impl Content {
                     config,
                     FILE,
                     Some(&text.map_err(|cause| {
-                        Problem::new(FILE, format!("can't read {path}: {cause}"))
+                        InvalidOption::new(FILE, format!("can't read {path}: {cause}"))
                     })?),
                     "",
                 )
@@ -54,7 +54,7 @@ impl Content {
         }
     }
 
-    pub fn without_file(config: &Config) -> Result<Self, Problem> {
+    pub fn without_file(config: &Config) -> Result<Self, InvalidOption> {
         match quickstarts::find(config.text("quickstart")) {
             Some((schema, key)) => Self::new(config, "quickstart", Some(&schema), key),
             None => Self::new(
@@ -71,8 +71,8 @@ impl Content {
         option: &str,
         schema: Option<&str>,
         usual_key: &str,
-    ) -> Result<Self, Problem> {
-        let invalid = |cause: BadRecord| Problem::new(option, cause.0);
+    ) -> Result<Self, InvalidOption> {
+        let invalid = |cause: BadRecord| InvalidOption::new(option, cause.0);
         let maker = match schema {
             Some(text) => Maker::of_schema(config, text).map_err(invalid)?,
             None => Maker::Shop(Events::new(config)),
@@ -83,7 +83,7 @@ impl Content {
             .find(|name| !name.is_empty());
         let key = name.map(|name| {
             let found = schema.and_then(|schema| schema.index_of(name));
-            found.ok_or_else(|| Problem::new(KEY, format!("the events have no field {name}")))
+            found.ok_or_else(|| InvalidOption::new(KEY, format!("the events have no field {name}")))
         });
         Ok(Self {
             maker,

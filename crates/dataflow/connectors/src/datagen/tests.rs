@@ -80,7 +80,7 @@ async fn a_task_keeps_its_rate_and_continues_at_any_offset() {
 }
 
 /// Eight values as JSON.
-fn generated(option: &str) -> Result<Vec<String>, mainstem_plugin::Problem> {
+fn generated(option: &str) -> Result<Vec<String>, mainstem_plugin::InvalidOption> {
     let content = Content::without_file(&config(&CONNECTOR, &format!("kafka.topic=t {option}")))?;
     let text = |number| {
         let datum = content.record(number, 0).unwrap().value;

@@ -9,8 +9,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    Batch, Connector, Context, Datum, Direction, Error, Files, Finding, Guarantee, Kind, OptionDef,
-    OptionType, Pending, Problem, Record, Schema, Source, SourceOffset, Trial, Tried, Value,
+    Batch, Connector, Context, Datum, Direction, Error, Files, Finding, Guarantee, InvalidOption,
+    Kind, OptionDef, OptionType, Pending, Record, Schema, Source, SourceOffset, Trial, Tried,
+    Value,
 };
 use mainstem_stdx::text::{self, Encoding};
 use serde_json::{Map, Value as Json};
@@ -126,7 +127,7 @@ impl FileSource {
     fn fill(&mut self) -> Result<(), Error> {
         // The file may have become a link since the last poll.
         let permitted = self.files.permit_path(&self.path);
-        permitted.map_err(|cause| Problem::new("file", cause))?;
+        permitted.map_err(|cause| InvalidOption::new("file", cause))?;
         refuse_special(&self.path)?;
         let length = self.read();
         self.is_missing = matches!(&length, Err(cause) if cause.kind() == io::ErrorKind::NotFound);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use mainstem_convert::json::{DecimalFormat, write_plain};
 use mainstem_outbound::service::{RESERVED, ServiceRequest, idempotency_key};
-use mainstem_plugin::{BadRecord, Config, Datum, Origin, Partition, Problem, Record};
+use mainstem_plugin::{BadRecord, Config, Datum, InvalidOption, Origin, Partition, Record};
 use percent_encoding::percent_encode;
 use reqwest::{Method, Url};
 
@@ -66,17 +66,17 @@ pub struct Encoder {
 }
 
 impl Encoder {
-    pub fn new(connector: &str, config: &Config) -> Result<Self, Problem> {
+    pub fn new(connector: &str, config: &Config) -> Result<Self, InvalidOption> {
         let template = Template::new(config, URL)?;
         let server = http::base_url(URL, &template.fill("a", "a"))?;
         if server.authority() != http::base_url(URL, &template.fill("b", "b"))?.authority() {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 URL,
                 "a record can't choose the host; use placeholders only in the path and the query",
             ));
         }
         if config.text("behavior.on.null.values") == "delete" && !template.has_key() {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 URL,
                 "a DELETE must name its key; add ${key}, or change behavior.on.null.values",
             ));
@@ -92,7 +92,7 @@ impl Encoder {
                 .map(|option| config.text(option)),
         };
         if records_max > 1 && frame[1].is_empty() {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 "batch.separator",
                 "it is empty, because options lose their white space; for a line break, write a backslash and n",
             ));

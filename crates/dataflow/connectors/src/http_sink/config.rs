@@ -3,7 +3,7 @@
 use mainstem_outbound::options;
 use mainstem_outbound::verdict::ResponseRules;
 use mainstem_plugin::OptionType::{self, Boolean, Choice, Int};
-use mainstem_plugin::{Config, OptionDef, Problem};
+use mainstem_plugin::{Config, InvalidOption, OptionDef};
 
 use super::limits::{BATCH_BYTES_MAX, BATCH_RECORDS_MAX};
 use crate::template::Template;
@@ -87,12 +87,12 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("regex.patterns", ""),
 ];
 
-pub fn check(config: &Config) -> Result<(), Problem> {
+pub fn check(config: &Config) -> Result<(), InvalidOption> {
     options::check(config)?;
     crate::unsupported::refuse(config, UNSUPPORTED)
 }
 
-pub fn rules(config: &Config) -> Result<ResponseRules, Problem> {
+pub fn rules(config: &Config) -> Result<ResponseRules, InvalidOption> {
     ResponseRules::new(config, Template::new(config, URL)?.has_key())
 }
 

@@ -1,6 +1,6 @@
 //! Reads the options `iceberg.catalog` and `iceberg.catalog.*`.
 
-use mainstem_plugin::{Config, Context, Error, Files, Problem, Properties};
+use mainstem_plugin::{Config, Context, Error, Files, InvalidOption, Properties};
 use mainstem_sinks::{Glue, Lake, LakeOptions, LakeWriter, Objects, TableName, WORKER_CREDENTIALS};
 use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName};
@@ -84,7 +84,7 @@ pub(super) struct RestOptions {
 }
 
 impl Catalog {
-    pub(super) fn read(config: &Config) -> Result<Self, Problem> {
+    pub(super) fn read(config: &Config) -> Result<Self, InvalidOption> {
         let is = |name, class| {
             config.text(TYPE).eq_ignore_ascii_case(name) || config.text(CLASS) == class
         };
@@ -110,13 +110,13 @@ impl Catalog {
         })
     }
 
-    fn glue(config: &Config) -> Result<Self, Problem> {
+    fn glue(config: &Config) -> Result<Self, InvalidOption> {
         check_store(config)?;
         let table = only_table(config, "Glue commits one table at a time")?;
         let is_legal =
             |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || "._".contains(it);
         if table.split('.').count() != 2 || !table.chars().all(is_legal) {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 routes::TABLES,
                 "in Glue, a table is DATABASE.TABLE, with small letters, digits and _",
             ));
@@ -125,7 +125,7 @@ impl Catalog {
             .get(WAREHOUSE)
             .is_some_and(|it| !it.is_empty() && !Objects::is_remote(it))
         {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 WAREHOUSE,
                 "for Glue, it is a URL in a bucket, such as s3://lake/tables",
             ));
@@ -166,7 +166,7 @@ impl Catalog {
 }
 
 impl RestOptions {
-    fn read(config: &Config) -> Result<Self, Problem> {
+    fn read(config: &Config) -> Result<Self, InvalidOption> {
         check_store(config)?;
         // The API has a request for several tables, but Apache's own server applies it table by table.
         let table = only_table(
@@ -176,13 +176,13 @@ impl RestOptions {
         let uri = http::base_url(URI, config.text(URI))?;
         let login = uri
             .join(config.get(LOGIN).unwrap_or("v1/oauth/tokens"))
-            .map_err(|_| Problem::new(LOGIN, "expected a URL"))?;
+            .map_err(|_| InvalidOption::new(LOGIN, "expected a URL"))?;
         let mut headers = HeaderMap::new();
         for (name, value) in config.with_prefix("iceberg.catalog.header.") {
             let header = name.parse::<HeaderName>().ok().zip(value.parse().ok());
             if header.is_none_or(|(name, value)| headers.try_insert(name, value).is_err()) {
                 let option = format!("iceberg.catalog.header.{name}");
-                return Err(Problem::new(&option, "expected a valid HTTP header"));
+                return Err(InvalidOption::new(&option, "expected a valid HTTP header"));
             }
         }
         Ok(Self {
@@ -198,7 +198,7 @@ impl RestOptions {
 }
 
 impl SqliteOptions {
-    fn read(config: &Config) -> Result<Self, Problem> {
+    fn read(config: &Config) -> Result<Self, InvalidOption> {
         let (location, file) = (
             config.text(WAREHOUSE),
             config.get(URI).map(file).transpose()?,
@@ -207,13 +207,15 @@ impl SqliteOptions {
         let warehouse = if bucket.is_some() {
             check_store(config)?;
             let remedy = "set it to jdbc:sqlite:FILE, because the catalog can't be in a bucket";
-            let file = file.as_ref().ok_or_else(|| Problem::new(URI, remedy))?;
+            let file = file
+                .as_ref()
+                .ok_or_else(|| InvalidOption::new(URI, remedy))?;
             file.rfind('/').map_or(".", |slash| &file[..=slash])
         } else {
             local_path(location)
         };
         if warehouse.is_empty() {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 WAREHOUSE,
                 "set it to the folder of the tables; for a topic with mainstem.table, start the nodes with --files DIR",
             ));
@@ -240,7 +242,7 @@ impl SqliteOptions {
     }
 
     /// Like [`Self::lake`], but a refusal names its option.
-    fn permit(&self, files: &Files) -> Result<LakeOptions, Problem> {
+    fn permit(&self, files: &Files) -> Result<LakeOptions, InvalidOption> {
         let mut options = self.lake(files);
         let option = if self.bucket.is_some() {
             URI
@@ -275,10 +277,10 @@ pub fn lake_writer(connector: &str, config: &Config, files: &Files) -> Option<La
     })
 }
 
-fn only_table<'a>(config: &'a Config, why: &str) -> Result<&'a str, Problem> {
+fn only_table<'a>(config: &'a Config, why: &str) -> Result<&'a str, InvalidOption> {
     match config.list(routes::TABLES)[..] {
         [table] => Ok(table),
-        _ => Err(Problem::new(
+        _ => Err(InvalidOption::new(
             routes::TABLES,
             format!("name one table, and use a connector for each: {why}"),
         )),
@@ -294,25 +296,25 @@ fn properties(config: &Config) -> Properties {
 }
 
 /// Checks the options that concern object storage.
-fn check_store(config: &Config) -> Result<(), Problem> {
+fn check_store(config: &Config) -> Result<(), InvalidOption> {
     const ROLE: &str = "iceberg.catalog.client.assume-role.arn";
     crate::unsupported::refuse(config, UNSUPPORTED)?;
     if !config.text(FACTORY).is_empty() && config.text(ROLE).is_empty() {
-        return Err(Problem::new(
+        return Err(InvalidOption::new(
             ROLE,
             "set it to the role that the factory assumes",
         ));
     }
     match config.text(WAREHOUSE) {
         url if url.contains("://") => {
-            Objects::check(url).map_err(|cause| Problem::new(WAREHOUSE, cause.to_string()))
+            Objects::check(url).map_err(|cause| InvalidOption::new(WAREHOUSE, cause.to_string()))
         }
         _ => Ok(()),
     }
 }
 
 /// Fails for a location of a table on local disk that the worker may not use.
-pub(super) fn permit(files: &Files, location: &str) -> Result<(), Problem> {
+pub(super) fn permit(files: &Files, location: &str) -> Result<(), InvalidOption> {
     match Objects::is_remote(location) {
         true => Ok(()),
         false => files.permit(routes::TABLES, local_path(location)).map(drop),
@@ -328,7 +330,7 @@ fn local_path(location: &str) -> &str {
 }
 
 /// Reads the URI as Java or PyIceberg writes it. The message names only its scheme, because the rest may have a password.
-fn file(uri: &str) -> Result<String, Problem> {
+fn file(uri: &str) -> Result<String, InvalidOption> {
     match uri
         .strip_prefix("jdbc:sqlite:")
         .or(uri.strip_prefix("sqlite:///"))
@@ -344,7 +346,7 @@ fn file(uri: &str) -> Result<String, Problem> {
     }
 }
 
-fn unsupported(option: &str, what: &str) -> Problem {
+fn unsupported(option: &str, what: &str) -> InvalidOption {
     let remedy = "use iceberg.catalog.type=rest or glue, or the uri jdbc:sqlite:FILE";
-    Problem::new(option, format!("{what} isn't supported; {remedy}"))
+    InvalidOption::new(option, format!("{what} isn't supported; {remedy}"))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mainstem_plugin::OptionType::{Boolean, Choice, Int, List, Password, String as Text};
-use mainstem_plugin::{Config, OptionDef, Problem, Properties};
+use mainstem_plugin::{Config, InvalidOption, OptionDef, Properties};
 use mainstem_sinks::PartitionField;
 
 use super::catalog::{self, Catalog};
@@ -365,7 +365,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    pub(super) fn read(config: &Config) -> Result<Self, Problem> {
+    pub(super) fn read(config: &Config) -> Result<Self, InvalidOption> {
         let (mut partitions, mut ids) = (BTreeMap::new(), BTreeMap::new());
         let list =
             |option: &str| Vec::from_iter(config.list(option).into_iter().map(str::to_owned));
@@ -376,7 +376,7 @@ impl Settings {
             };
             if UNSUPPORTED.iter().any(is_set) {
                 let message = "this isn't supported, so remove it; the sink writes Parquet files to the main branch";
-                return Err(Problem::new(&option, message));
+                return Err(InvalidOption::new(&option, message));
             }
             match rest
                 .strip_prefix('.')
@@ -387,11 +387,11 @@ impl Settings {
                 }
                 Some((table, "id-columns")) => drop(ids.insert(table.to_owned(), list(&option))),
                 _ if option != UPSERT && is_set(&(".upsert-mode-enabled", "false")) => {
-                    return Err(Problem::new(&option, format!("use {UPSERT}")));
+                    return Err(InvalidOption::new(&option, format!("use {UPSERT}")));
                 }
                 _ if option != ID_COLUMNS && is_set(&("id-columns", "")) => {
                     let message = format!("use {ID_COLUMNS}, or iceberg.table.NAME.id-columns");
-                    return Err(Problem::new(&option, message));
+                    return Err(InvalidOption::new(&option, message));
                 }
                 _ => {}
             }
@@ -451,7 +451,7 @@ impl Settings {
     }
 }
 
-fn partition_fields(config: &Config, option: &str) -> Result<Vec<PartitionField>, Problem> {
+fn partition_fields(config: &Config, option: &str) -> Result<Vec<PartitionField>, InvalidOption> {
     PartitionField::parse_list(config.text(option))
-        .ok_or_else(|| Problem::new(option, PartitionField::EXPECTED))
+        .ok_or_else(|| InvalidOption::new(option, PartitionField::EXPECTED))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use mainstem_convert::java;
-use mainstem_plugin::{BadRecord, Config, Datum, Problem, Record};
+use mainstem_plugin::{BadRecord, Config, Datum, InvalidOption, Record};
 use regex::Regex;
 
 use super::change::Change;
@@ -28,14 +28,14 @@ pub(super) enum Routes {
 }
 
 impl Routes {
-    pub(super) fn read(config: &Config) -> Result<Self, Problem> {
+    pub(super) fn read(config: &Config) -> Result<Self, InvalidOption> {
         let (tables, field) = (config.list(TABLES), config.text(FIELD).to_owned());
         for table in &tables {
-            check_name(table).map_err(|BadRecord(cause)| Problem::new(TABLES, cause))?;
+            check_name(table).map_err(|BadRecord(cause)| InvalidOption::new(TABLES, cause))?;
         }
         let is_dynamic = config.boolean("iceberg.tables.dynamic-enabled");
         if is_dynamic != tables.is_empty() {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 TABLES,
                 "set either this or iceberg.tables.dynamic-enabled=true",
             ));
@@ -44,21 +44,23 @@ impl Routes {
         let with_pattern = |table: String| {
             let option = format!("iceberg.table.{table}.route-regex");
             let missing =
-                || Problem::new(&option, format!("with {FIELD}, each table needs a pattern"));
+                || InvalidOption::new(&option, format!("with {FIELD}, each table needs a pattern"));
             Ok((
                 table,
                 java::whole_match(&option, config.get(&option).ok_or_else(missing)?)?,
             ))
         };
         match (is_dynamic, field.is_empty()) {
-            (true, true) => Err(Problem::new(
+            (true, true) => Err(InvalidOption::new(
                 FIELD,
                 "set it to the field that names the table",
             )),
             (true, false) => Ok(Self::Dynamic { field }),
             (false, true) => Ok(Self::All(tables.collect())),
             (false, false) => {
-                let tables = tables.map(with_pattern).collect::<Result<_, Problem>>()?;
+                let tables = tables
+                    .map(with_pattern)
+                    .collect::<Result<_, InvalidOption>>()?;
                 Ok(Self::Matching { field, tables })
             }
         }

@@ -1,6 +1,6 @@
 //! The two Java classes that the sink answers to. The code uses the option names of Confluent's, and this file translates.
 
-use mainstem_plugin::{BadRecord, Config, Error, Problem};
+use mainstem_plugin::{BadRecord, Config, Error, InvalidOption};
 
 use super::config::OPTIONS;
 
@@ -28,7 +28,7 @@ const POOL: &[&str] = &[
 
 impl Class {
     /// The configuration in Confluent's options.
-    pub(super) fn translate(self, config: &Config) -> Result<Config, Problem> {
+    pub(super) fn translate(self, config: &Config) -> Result<Config, InvalidOption> {
         if self == Self::Confluent {
             return Ok(config.clone());
         }
@@ -64,8 +64,8 @@ impl Class {
         pairs.fold(text.to_owned(), |text, (from, to)| text.replace(from, to))
     }
 
-    pub(super) fn problem(self, problem: &Problem) -> Problem {
-        Problem::new(&self.reword(&problem.option), self.reword(&problem.message))
+    pub(super) fn problem(self, problem: &InvalidOption) -> InvalidOption {
+        InvalidOption::new(&self.reword(&problem.option), self.reword(&problem.message))
     }
 
     pub(super) fn refusal(self, cause: &BadRecord) -> BadRecord {

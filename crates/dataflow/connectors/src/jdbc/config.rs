@@ -1,7 +1,7 @@
 //! The options of the JDBC sink.
 
 use mainstem_plugin::OptionType::{Boolean, Choice, Int, List, Password, String as Text};
-use mainstem_plugin::{Config, OptionDef, Problem};
+use mainstem_plugin::{Config, InvalidOption, OptionDef};
 use mainstem_sinks::{Action, AllowedDdl, DatabaseDialect};
 
 use super::class::Class;
@@ -151,7 +151,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    pub(super) fn read(class: Class, written: &Config) -> Result<Self, Problem> {
+    pub(super) fn read(class: Class, written: &Config) -> Result<Self, InvalidOption> {
         let config = &class.translate(written)?;
         let excluded = match class {
             Class::Confluent => Vec::new(),
@@ -211,7 +211,7 @@ impl Settings {
             && !self.excluded.iter().any(is_named)
     }
 
-    fn check(&self) -> Result<(), Problem> {
+    fn check(&self) -> Result<(), InvalidOption> {
         let (option, message) = match self.key_mode {
             _ if self.table.is_empty() => ("table.name.format", "it can't be empty"),
             KeyMode::None if self.action != Action::Insert => (
@@ -227,6 +227,6 @@ impl Settings {
             }
             _ => return Ok(()),
         };
-        Err(self.class.problem(&Problem::new(option, message)))
+        Err(self.class.problem(&InvalidOption::new(option, message)))
     }
 }

@@ -1,7 +1,9 @@
 //! Debezium's JDBC sink: its options, and the rules in which it differs from Confluent's.
 
 use mainstem_plugin::OptionType::{Boolean, Choice, List, String as Text};
-use mainstem_plugin::{BadRecord, Config, Connector, Direction, Extras, OptionDef, Problem, Trial};
+use mainstem_plugin::{
+    BadRecord, Config, Connector, Direction, Extras, InvalidOption, OptionDef, Trial,
+};
 
 use super::class::Class;
 use super::config::{self, Settings};
@@ -132,11 +134,11 @@ const DEFAULTS_ONLY: &[(&str, &str)] = &[
     ("collection.table.format", "${table}"),
 ];
 
-fn check(config: &Config) -> Result<(), Problem> {
+fn check(config: &Config) -> Result<(), InvalidOption> {
     crate::unsupported::refuse(config, DEFAULTS_ONLY)?;
     let settings = Settings::read(Class::Debezium, config)?;
     if !settings.whitelist.is_empty() && !settings.excluded.is_empty() {
-        return Err(Problem::new(
+        return Err(InvalidOption::new(
             "field.exclude.list",
             "set either this or field.include.list",
         ));

@@ -2,7 +2,7 @@
 
 mod mysql;
 
-use mainstem_plugin::{Config, Files, Problem, Properties};
+use mainstem_plugin::{Config, Files, InvalidOption, Properties};
 use mainstem_sinks::{PostgresServer, ssl_mode};
 use percent_encoding::percent_decode_str;
 use pgwire_replication::{SslMode, TlsConfig};
@@ -40,7 +40,7 @@ pub(super) struct PostgresUrl {
 }
 
 impl Url {
-    pub(super) fn read(config: &Config) -> Result<Self, Problem> {
+    pub(super) fn read(config: &Config) -> Result<Self, InvalidOption> {
         let url = config.text(OPTION).strip_prefix("jdbc:");
         match url.and_then(|url| url.split_once(':')) {
             Some(("postgresql", rest)) => {
@@ -64,7 +64,7 @@ impl Url {
 }
 
 impl PostgresUrl {
-    fn read(address: &str, mut parameters: Properties) -> Result<Self, Problem> {
+    fn read(address: &str, mut parameters: Properties) -> Result<Self, InvalidOption> {
         let host = if address.starts_with("//") {
             ""
         } else {
@@ -111,7 +111,7 @@ impl PostgresUrl {
         })
     }
 
-    pub(super) fn permit(self, files: &Files) -> Result<PostgresServer, Problem> {
+    pub(super) fn permit(self, files: &Files) -> Result<PostgresServer, InvalidOption> {
         let permit = |path: Option<String>| path.map(|path| files.permit(OPTION, &path));
         let [roots, certificate, key] = self.files.map(permit);
         let tls = TlsConfig {
@@ -142,6 +142,6 @@ fn split<'a>(url: &'a str, config: &Config) -> (&'a str, Properties) {
     (address, parameters)
 }
 
-fn problem(message: &str) -> Problem {
-    Problem::new(OPTION, message)
+fn problem(message: &str) -> InvalidOption {
+    InvalidOption::new(OPTION, message)
 }

@@ -1,7 +1,7 @@
 //! The options of the MQTT source and sink.
 
 use mainstem_plugin::OptionType::{self, Boolean, Choice, Int, List, Password};
-use mainstem_plugin::{Config, OptionDef, Problem};
+use mainstem_plugin::{Config, InvalidOption, OptionDef};
 use reqwest::Url;
 use rumqttc::v5::mqttbytes::{self, QoS};
 
@@ -105,10 +105,10 @@ pub struct Server {
     pub has_tls: bool,
 }
 
-pub fn check_connection(config: &Config) -> Result<(), Problem> {
+pub fn check_connection(config: &Config) -> Result<(), InvalidOption> {
     for option in ["mqtt.username", "mqtt.password", "mqtt.client.id"] {
         if !is_text(config.text(option)) {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 option,
                 format!("expected at most {TEXT_BYTES_MAX} bytes without control characters"),
             ));
@@ -117,14 +117,14 @@ pub fn check_connection(config: &Config) -> Result<(), Problem> {
     servers(config).map(drop)
 }
 
-pub fn check_source(config: &Config) -> Result<(), Problem> {
+pub fn check_source(config: &Config) -> Result<(), InvalidOption> {
     let filters = config.list("mqtt.topics");
     if filters.is_empty()
         || !filters
             .iter()
             .all(|it| is_text(it) && rumqttc::valid_filter(it))
     {
-        return Err(Problem::new(
+        return Err(InvalidOption::new(
             "mqtt.topics",
             "expected filters in which + is a whole level, and # is the whole last level",
         ));
@@ -133,14 +133,14 @@ pub fn check_source(config: &Config) -> Result<(), Problem> {
 }
 
 /// Never empty.
-pub fn servers(config: &Config) -> Result<Vec<Server>, Problem> {
+pub fn servers(config: &Config) -> Result<Vec<Server>, InvalidOption> {
     let servers: Option<_> = config
         .text("mqtt.server.uri")
         .split(',')
         .map(server)
         .collect();
     let expected = "expected tcp://HOST:PORT or ssl://HOST:PORT; a login goes into mqtt.username and mqtt.password";
-    servers.ok_or_else(|| Problem::new("mqtt.server.uri", expected))
+    servers.ok_or_else(|| InvalidOption::new("mqtt.server.uri", expected))
 }
 
 fn server(uri: &str) -> Option<Server> {

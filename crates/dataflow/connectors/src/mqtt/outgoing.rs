@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use mainstem_plugin::{BadRecord, Config, Datum, Origin, Problem, Record};
+use mainstem_plugin::{BadRecord, Config, Datum, InvalidOption, Origin, Record};
 use percent_encoding::percent_encode_byte;
 use rumqttc::PacketType;
 use rumqttc::v5::mqttbytes::QoS;
@@ -48,10 +48,10 @@ pub struct Outgoing {
 }
 
 impl Outgoing {
-    pub fn new(config: &Config) -> Result<Self, Problem> {
+    pub fn new(config: &Config) -> Result<Self, InvalidOption> {
         let template = Template::new(config, "mqtt.topic")?;
         check_topic(&template.fill("a", "a"))
-            .map_err(|cause| Problem::new("mqtt.topic", cause.0))?;
+            .map_err(|cause| InvalidOption::new("mqtt.topic", cause.0))?;
         Ok(Self {
             template,
             is_key_the_topic: config.text("mqtt.topic") == KEY,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use mainstem_plugin::{Config, Files, Problem, Schema};
+use mainstem_plugin::{Config, Files, InvalidOption, Schema};
 use mainstem_sinks::{MysqlServer, MysqlSslMode};
 
 use super::config::UNSUPPORTED;
@@ -40,14 +40,14 @@ pub struct Settings {
 }
 
 impl Settings {
-    pub fn new(config: &Config, connector: &'static str) -> Result<Self, Problem> {
+    pub fn new(config: &Config, connector: &'static str) -> Result<Self, InvalidOption> {
         crate::unsupported::refuse(config, UNSUPPORTED)?;
         if connector == "mariadb" {
             // The library can't ask for the events that have the statements.
             crate::unsupported::refuse(config, &[("include.query", "false")])?;
         }
         if config.text("database.sslcert").is_empty() != config.text("database.sslkey").is_empty() {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 "database.sslkey",
                 "set both this and database.sslcert, or neither",
             ));
@@ -89,7 +89,7 @@ impl Settings {
         self.snapshot != SnapshotMode::NoData && self.rules.is_in_snapshot(&id.to_string())
     }
 
-    pub fn login(&self, files: &Files) -> Result<Login, Problem> {
+    pub fn login(&self, files: &Files) -> Result<Login, InvalidOption> {
         let config = &self.rules.config;
         let file = |option| {
             let path = config.get(option).filter(|path| !path.is_empty());
@@ -102,7 +102,7 @@ impl Settings {
         server.user = config.text("database.user").to_owned();
         server.password = config.get("database.password").map(str::to_owned);
         server.ssl_mode = MysqlSslMode::parse(config.text("database.ssl.mode"))
-            .map_err(|error| Problem::new("database.ssl.mode", error.to_string()))?;
+            .map_err(|error| InvalidOption::new("database.ssl.mode", error.to_string()))?;
         server.roots = file("database.sslrootcert")?;
         server.identity = file("database.sslcert")?.zip(file("database.sslkey")?);
         Ok(Login {

@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 
-use mainstem_plugin::{Config, Files, Problem};
+use mainstem_plugin::{Config, Files, InvalidOption};
 use pgwire_replication::TlsConfig;
 use regex::Regex;
 
@@ -55,7 +55,7 @@ impl Deref for Settings {
 }
 
 impl Settings {
-    pub fn new(config: &Config) -> Result<Self, Problem> {
+    pub fn new(config: &Config) -> Result<Self, InvalidOption> {
         check(config)?;
         let snapshot = match config.text("snapshot.mode") {
             "initial" => SnapshotMode::Initial,
@@ -88,7 +88,7 @@ impl Settings {
         self.snapshot != SnapshotMode::NoData && self.is_in_snapshot(table)
     }
 
-    pub fn login(&self, files: &Files) -> Result<Login, Problem> {
+    pub fn login(&self, files: &Files) -> Result<Login, InvalidOption> {
         let config = &self.config;
         let file = |option| {
             let path = config.get(option).filter(|path| !path.is_empty());
@@ -97,7 +97,8 @@ impl Settings {
         let host = config.text("database.hostname").to_owned();
         let mode = mainstem_sinks::ssl_mode(config.text("database.sslmode"));
         let tls = TlsConfig {
-            mode: mode.map_err(|error| Problem::new("database.sslmode", error.to_string()))?,
+            mode: mode
+                .map_err(|error| InvalidOption::new("database.sslmode", error.to_string()))?,
             ca_pem_path: file("database.sslrootcert")?,
             // Without this, `verify-full` refuses IP addresses.
             sni_hostname: Some(host.clone()),
@@ -119,7 +120,7 @@ impl Settings {
     }
 }
 
-fn check(config: &Config) -> Result<(), Problem> {
+fn check(config: &Config) -> Result<(), InvalidOption> {
     crate::unsupported::refuse(config, UNSUPPORTED)?;
     require(
         config,
@@ -143,7 +144,7 @@ fn check(config: &Config) -> Result<(), Problem> {
     )
 }
 
-fn identities(config: &Config) -> Result<Vec<Identity>, Problem> {
+fn identities(config: &Config) -> Result<Vec<Identity>, InvalidOption> {
     const OPTION: &str = "replica.identity.autoset.values";
     let parse = |entry: &str| {
         let (tables, identity) = entry.rsplit_once(':').unwrap_or_default();
@@ -154,7 +155,7 @@ fn identities(config: &Config) -> Result<Vec<Identity>, Problem> {
             ("DEFAULT", true) => ('d', word.to_owned()),
             ("INDEX", false) => ('i', format!("USING INDEX {}", identifier(index.trim()))),
             _ => {
-                return Err(Problem::new(
+                return Err(InvalidOption::new(
                     OPTION,
                     "expected pattern:FULL, pattern:DEFAULT or pattern:INDEX name",
                 ));

@@ -1,7 +1,7 @@
 //! The options of the Redis sink.
 
 use mainstem_plugin::OptionType::{self, Boolean, Choice, Int, Password};
-use mainstem_plugin::{Config, OptionDef, Problem};
+use mainstem_plugin::{Config, InvalidOption, OptionDef};
 use redis::{ConnectionAddr, ConnectionInfo, IntoConnectionInfo};
 
 use crate::unsupported;
@@ -71,7 +71,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("redis.wait.replicas", "0"),
 ];
 
-pub fn check(config: &Config) -> Result<(), Problem> {
+pub fn check(config: &Config) -> Result<(), InvalidOption> {
     connection(config)?;
     let options = config.with_prefix("");
     for (old, new) in [
@@ -79,15 +79,15 @@ pub fn check(config: &Config) -> Result<(), Problem> {
         ("redis.command", "redis.type"),
     ] {
         if options.contains_key(old) {
-            return Err(Problem::new(old, format!("use {new} instead")));
+            return Err(InvalidOption::new(old, format!("use {new} instead")));
         }
     }
     unsupported::refuse(config, UNSUPPORTED)
 }
 
-pub fn connection(config: &Config) -> Result<ConnectionInfo, Problem> {
+pub fn connection(config: &Config) -> Result<ConnectionInfo, InvalidOption> {
     let invalid = || {
-        Problem::new(
+        InvalidOption::new(
             "redis.uri",
             "expected redis://HOST:PORT or rediss://HOST:PORT",
         )

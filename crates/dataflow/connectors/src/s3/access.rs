@@ -1,6 +1,6 @@
 //! Translates Confluent's options for the address and the credentials of a bucket.
 
-use mainstem_plugin::{Config, OptionDef, OptionType, Problem, Properties};
+use mainstem_plugin::{Config, InvalidOption, OptionDef, OptionType, Properties};
 use mainstem_sinks::{Objects, OptionNames, WORKER_CREDENTIALS, aws_endpoint};
 
 use crate::http;
@@ -46,7 +46,7 @@ const PROPERTIES: [(&str, &str); 8] = [
 ];
 
 /// The URL of the bucket, and the properties that open it.
-pub(super) fn read(config: &Config) -> Result<(String, Properties), Problem> {
+pub(super) fn read(config: &Config) -> Result<(String, Properties), InvalidOption> {
     check_credentials(config)?;
     let OptionNames {
         bucket,
@@ -56,13 +56,16 @@ pub(super) fn read(config: &Config) -> Result<(String, Properties), Problem> {
     } = OPTION_NAMES;
     let name = config.text(bucket).trim_matches('/');
     if name.contains('/') {
-        return Err(Problem::new(bucket, "put the directory into topics.dir"));
+        return Err(InvalidOption::new(
+            bucket,
+            "put the directory into topics.dir",
+        ));
     }
     let url = format!("s3://{name}");
-    Objects::check(&url).map_err(|cause| Problem::new(bucket, cause.to_string()))?;
+    Objects::check(&url).map_err(|cause| InvalidOption::new(bucket, cause.to_string()))?;
     let endpoint = match config.text(endpoint) {
         "" => aws_endpoint("s3", config.text(region))
-            .map_err(|cause| Problem::new(region, cause.to_string()))?,
+            .map_err(|cause| InvalidOption::new(region, cause.to_string()))?,
         text => http::base_url(endpoint, text)?.into(),
     };
     let mut properties = Properties::from([("s3.endpoint".to_owned(), endpoint)]);
@@ -72,12 +75,12 @@ pub(super) fn read(config: &Config) -> Result<(String, Properties), Problem> {
 }
 
 /// To ignore a provider or one of its options would write as someone else.
-fn check_credentials(config: &Config) -> Result<(), Problem> {
+fn check_credentials(config: &Config) -> Result<(), InvalidOption> {
     const PREFIX: &str = "s3.credentials.provider.";
     if config.text("aws.access.key.id").is_empty()
         != config.text("aws.secret.access.key").is_empty()
     {
-        return Err(Problem::new(
+        return Err(InvalidOption::new(
             "aws.secret.access.key",
             "set it together with aws.access.key.id",
         ));
@@ -91,14 +94,14 @@ fn check_credentials(config: &Config) -> Result<(), Problem> {
             other => [ROLE, SESSION_NAME, EXTERNAL_ID].contains(&other),
         };
         if !is_supported && !value.is_empty() {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 &option,
                 "this option isn't supported; remove it",
             ));
         }
     }
     if config.text(PROVIDER).eq_ignore_ascii_case(ASSUME_ROLE) && config.text(ROLE).is_empty() {
-        return Err(Problem::new(
+        return Err(InvalidOption::new(
             ROLE,
             "set it to the role that the provider assumes",
         ));

@@ -1,7 +1,7 @@
 //! The options of the S3 sink.
 
 use mainstem_plugin::OptionType::{self, Boolean, Choice, Int, List, Password};
-use mainstem_plugin::{Config, Guarantee, OptionDef, Problem};
+use mainstem_plugin::{Config, Guarantee, InvalidOption, OptionDef};
 
 use super::partitioner::{self, Partitioner};
 use super::{access, format};
@@ -235,7 +235,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("store.kafka.", "false"),
 ];
 
-pub fn check(config: &Config) -> Result<(), Problem> {
+pub fn check(config: &Config) -> Result<(), InvalidOption> {
     access::read(config)?;
     Partitioner::new(config)?;
     format::Encoder::new(config)?;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use mainstem_convert::SchemaCache;
 use mainstem_convert::avro::AvroEncoder;
 use mainstem_convert::json::{self, DecimalFormat};
-use mainstem_plugin::{BadRecord, Config, Datum, Problem, Schema, Value};
+use mainstem_plugin::{BadRecord, Config, Datum, InvalidOption, Schema, Value};
 
 use super::error::S3Error;
 use super::spool::Spool;
@@ -62,7 +62,7 @@ pub struct Encoder {
 }
 
 impl Encoder {
-    pub fn new(config: &Config) -> Result<Self, Problem> {
+    pub fn new(config: &Config) -> Result<Self, InvalidOption> {
         let is_gzip = config.text("s3.compression.type") == "gzip";
         let (format, extension) = match config.text("format.class") {
             JSON => {
@@ -76,7 +76,7 @@ impl Encoder {
                 let option = "format.bytearray.separator";
                 let separator = serde_json::from_str(&format!("\"{}\"", config.text(option)));
                 let separator = separator.map_err(|_| {
-                    Problem::new(option, "expected text with JSON's escapes, such as \\n")
+                    InvalidOption::new(option, "expected text with JSON's escapes, such as \\n")
                 })?;
                 (
                     Format::Bytes { separator, is_gzip },
@@ -84,7 +84,7 @@ impl Encoder {
                 )
             }
             _ if is_gzip => {
-                return Err(Problem::new(
+                return Err(InvalidOption::new(
                     "s3.compression.type",
                     "use avro.codec or parquet.codec for this format",
                 ));

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use mainstem_convert::java::DatePattern;
 use mainstem_convert::number::widen;
-use mainstem_plugin::{BadRecord, Config, Problem, Record, Value};
+use mainstem_plugin::{BadRecord, Config, InvalidOption, Record, Value};
 use mainstem_sinks::DatabaseValue;
 
 use super::limits::DIRECTORY_BYTES_MAX;
@@ -42,7 +42,7 @@ pub struct Partitioner {
 }
 
 impl Partitioner {
-    pub fn new(config: &Config) -> Result<Self, Problem> {
+    pub fn new(config: &Config) -> Result<Self, InvalidOption> {
         let layout = layout(config)?;
         let is_by_time = matches!(layout, Layout::Time { .. });
         let time_source = match config.text("timestamp.extractor") {
@@ -57,7 +57,7 @@ impl Partitioner {
         let root = match config.text("topics.dir").trim_matches('/') {
             "" => String::new(),
             root if has_dot_segment(root) => {
-                return Err(Problem::new(
+                return Err(InvalidOption::new(
                     "topics.dir",
                     "a directory can't be named . or ..",
                 ));
@@ -65,7 +65,7 @@ impl Partitioner {
             root => format!("{root}/"),
         };
         let zone = TimeZone::get(config.text("timezone")).map_err(|_| {
-            Problem::new("timezone", "expected a name such as UTC or Europe/Berlin")
+            InvalidOption::new("timezone", "expected a name such as UTC or Europe/Berlin")
         })?;
         Ok(Self {
             root,
@@ -183,8 +183,8 @@ impl Partitioner {
     }
 }
 
-fn layout(config: &Config) -> Result<Layout, Problem> {
-    let needed = |option| Problem::new(option, "this partitioner.class needs it");
+fn layout(config: &Config) -> Result<Layout, InvalidOption> {
+    let needed = |option| InvalidOption::new(option, "this partitioner.class needs it");
     let (pattern, duration) = match config.text("partitioner.class") {
         DEFAULT => return Ok(Layout::Partition),
         FIELD => {
@@ -210,7 +210,7 @@ fn layout(config: &Config) -> Result<Layout, Problem> {
         return Err(needed("partition.duration.ms"));
     }
     let pattern = DatePattern::new(pattern)
-        .map_err(|cause| Problem::new("path.format", cause.to_string()))?;
+        .map_err(|cause| InvalidOption::new("path.format", cause.to_string()))?;
     Ok(Layout::Time { pattern, duration })
 }
 

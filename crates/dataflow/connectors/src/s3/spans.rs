@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    BadRecord, Config, Datum, Origin, Partition, Position, Problem, Record, Schema,
+    BadRecord, Config, Datum, InvalidOption, Origin, Partition, Position, Record, Schema,
 };
 
 use super::error::S3Error;
@@ -65,7 +65,7 @@ pub struct Spans {
 }
 
 impl Spans {
-    pub fn new(config: &Config) -> Result<Self, Problem> {
+    pub fn new(config: &Config) -> Result<Self, InvalidOption> {
         let millis = |option| Some(config.number(option)).filter(|millis| *millis > 0);
         Ok(Self {
             partitioner: Partitioner::new(config)?,

@@ -1,20 +1,20 @@
 //! Regular expressions in options. They run in linear time, so look-around and back references are refused.
 
-use mainstem_plugin::{Config, Problem};
+use mainstem_plugin::{Config, InvalidOption};
 use regex::Regex;
 
 /// Compiles the value of an option so that it must match a whole text, like Java's `matches`.
-pub fn whole_match(option: &str, pattern: &str) -> Result<Regex, Problem> {
+pub fn whole_match(option: &str, pattern: &str) -> Result<Regex, InvalidOption> {
     // On its own first: `a)(b` would be valid inside the group.
     compile(option, pattern)?;
     compile(option, &format!("^(?:{})$", unquote(pattern)))
 }
 
-fn compile(option: &str, pattern: &str) -> Result<Regex, Problem> {
+fn compile(option: &str, pattern: &str) -> Result<Regex, InvalidOption> {
     Regex::new(&unquote(pattern)).map_err(|cause| {
         let cause = cause.to_string();
         let reason = cause.rsplit("error: ").next().unwrap_or_default();
-        Problem::new(option, format!("invalid regular expression: {reason}"))
+        InvalidOption::new(option, format!("invalid regular expression: {reason}"))
     })
 }
 
@@ -48,10 +48,10 @@ pub struct Replacement {
 
 impl Replacement {
     /// Takes the names of the two options.
-    pub fn new(config: &Config, pattern: &str, replacement: &str) -> Result<Self, Problem> {
+    pub fn new(config: &Config, pattern: &str, replacement: &str) -> Result<Self, InvalidOption> {
         let first = compile(pattern, config.text(pattern))?;
         let template = translate(config.text(replacement), &first).ok_or_else(|| {
-            Problem::new(
+            InvalidOption::new(
                 replacement,
                 format!("each $ must name a group of {pattern}, as in $1 or ${{name}}"),
             )

@@ -1,7 +1,7 @@
 //! The options that every converter with a schema registry has.
 
 use mainstem_plugin::OptionType::{self, Boolean, Choice, Password};
-use mainstem_plugin::{BadRecord, Config, OptionDef, Part, Problem};
+use mainstem_plugin::{BadRecord, Config, InvalidOption, OptionDef, Part};
 use mainstem_schema::client::RegistryClient;
 
 const TOPIC: &str = "io.confluent.kafka.serializers.subject.TopicNameStrategy";
@@ -85,11 +85,11 @@ pub const fn with_shared_options<const N: usize>(own: &[OptionDef]) -> [OptionDe
     table
 }
 
-pub fn client(config: &Config) -> Result<RegistryClient, Problem> {
+pub fn client(config: &Config) -> Result<RegistryClient, InvalidOption> {
     for (prefix, harmless, explanation) in UNSUPPORTED {
         for (rest, value) in config.with_prefix(prefix) {
             if !value.trim().eq_ignore_ascii_case(harmless) {
-                return Err(Problem::new(
+                return Err(InvalidOption::new(
                     &format!("{prefix}{rest}"),
                     format!("This option isn't supported; remove it. {explanation}"),
                 ));
@@ -97,7 +97,7 @@ pub fn client(config: &Config) -> Result<RegistryClient, Problem> {
         }
     }
     let client = RegistryClient::new(config.text("schema.registry.url"))
-        .map_err(|error| Problem::new("schema.registry.url", error.to_string()))?
+        .map_err(|error| InvalidOption::new("schema.registry.url", error.to_string()))?
         .with_normalize(config.boolean("normalize.schemas"));
     if config.text("basic.auth.credentials.source") == "URL" {
         return Ok(client);
@@ -107,7 +107,7 @@ pub fn client(config: &Config) -> Result<RegistryClient, Problem> {
         .or(config.get("schema.registry.basic.auth.user.info"))
     {
         Some(user_info) => Ok(client.with_basic_auth(user_info)),
-        None => Err(Problem::new(
+        None => Err(InvalidOption::new(
             "basic.auth.user.info",
             "USER_INFO needs this option. Set it to user:password",
         )),

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use mainstem_outbound::function;
 use mainstem_plugin::{
-    BadRecord, Caller, Config, Context, Field, Function, Kind, OptionDef, OptionType, Part,
-    Pending, Plugin, Problem, Record, Schema, Transform, Value,
+    BadRecord, Caller, Config, Context, Field, Function, InvalidOption, Kind, OptionDef,
+    OptionType, Part, Pending, Plugin, Record, Schema, Transform, Value,
 };
 
 use super::Built;
@@ -76,7 +76,8 @@ fn new(config: &Config, _: Part) -> Built {
         _ => Schema::new(Kind::Array(Schema::new(Kind::Float32).into())),
     };
     let name = super::filled(config, "result.field");
-    let name = name.ok_or_else(|| Problem::new("result.field", "name the field for the result"))?;
+    let name =
+        name.ok_or_else(|| InvalidOption::new("result.field", "name the field for the result"))?;
     Ok(Box::new(CallFunction {
         config: config.clone(),
         fields,

@@ -1,7 +1,7 @@
 //! Changes the types of fields. Numbers are narrowed by Java's rules: 300 as an int8 is 44.
 
 use mainstem_plugin::{
-    Config, Kind, OptionDef, OptionType, Part, Plugin, Problem, Schema, Transform, Value,
+    Config, InvalidOption, Kind, OptionDef, OptionType, Part, Plugin, Schema, Transform, Value,
 };
 
 use super::edit::{self, Edit};
@@ -33,7 +33,7 @@ fn new(config: &Config, part: Part) -> Built {
             Some((field, kind)) => edits.push((field.trim().to_owned(), Cast::to(kind)?)),
             None if spec.len() == 1 => return edit::whole(part, Cast::to(item)?),
             None => {
-                return Err(Problem::new(
+                return Err(InvalidOption::new(
                     "spec",
                     format!("expected FIELD:TYPE, not {item}"),
                 ));
@@ -44,7 +44,7 @@ fn new(config: &Config, part: Part) -> Built {
 }
 
 impl Cast {
-    fn to(name: &str) -> Result<Self, Problem> {
+    fn to(name: &str) -> Result<Self, InvalidOption> {
         Ok(Self(Schema::new(
             match name.trim().to_lowercase().as_str() {
                 "int8" => Kind::Int8,
@@ -57,7 +57,7 @@ impl Cast {
                 "string" => Kind::String,
                 _ => {
                     let types = "int8, int16, int32, int64, float32, float64, boolean or string";
-                    return Err(Problem::new(
+                    return Err(InvalidOption::new(
                         "spec",
                         format!("expected {types}, not {name}"),
                     ));

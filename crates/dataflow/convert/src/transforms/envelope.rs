@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use mainstem_plugin::{Config, Datum, Field, Problem, Schema, Value};
+use mainstem_plugin::{Config, Datum, Field, InvalidOption, Schema, Value};
 
 use super::path::Place;
 use super::row;
@@ -29,11 +29,11 @@ pub struct Extra {
 
 impl Extra {
     /// Reads the list in `option`, and its prefix.
-    pub fn list(config: &Config, option: &str) -> Result<Vec<Self>, Problem> {
+    pub fn list(config: &Config, option: &str) -> Result<Vec<Self>, InvalidOption> {
         let prefix = config.text(&format!("{option}.prefix"));
         let extras = config.list(option).into_iter().map(|item| {
             Self::parse(prefix, item).ok_or_else(|| {
-                Problem::new(
+                InvalidOption::new(
                     option,
                     format!("expected [STRUCT.]FIELD[:NAME], not {item}"),
                 )

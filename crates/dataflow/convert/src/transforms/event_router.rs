@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    Config, Datum, Field, Header, Kind, OptionDef, OptionType, Part, Plugin, Problem, Record,
+    Config, Datum, Field, Header, InvalidOption, Kind, OptionDef, OptionType, Part, Plugin, Record,
     Schema, Transform, Value, logical,
 };
 
@@ -166,7 +166,7 @@ fn new(config: &Config, _: Part) -> Built {
     let placements = config.list(option).into_iter().map(|item| {
         let expected = "COLUMN:header, COLUMN:envelope or COLUMN:partition";
         Placement::parse(item)
-            .ok_or_else(|| Problem::new(option, format!("expected {expected}, not {item}")))
+            .ok_or_else(|| InvalidOption::new(option, format!("expected {expected}, not {item}")))
     });
     let expansion = Expansion {
         keeps_nulls: text("table.json.payload.null.behavior") != "ignore",

@@ -1,6 +1,8 @@
 //! Turns fields into headers.
 
-use mainstem_plugin::{Config, Header, OptionDef, OptionType, Part, Plugin, Problem, Transform};
+use mainstem_plugin::{
+    Config, Header, InvalidOption, OptionDef, OptionType, Part, Plugin, Transform,
+};
 
 use super::path::Path;
 use super::replace_field::Selection;
@@ -31,7 +33,10 @@ pub const PLUGIN: Plugin<dyn Transform> = Plugin {
 fn new(config: &Config, part: Part) -> Built {
     let (fields, headers) = (names(config, "fields")?, names(config, "headers")?);
     if fields.len() != headers.len() {
-        return Err(Problem::new("headers", "name one header for each field"));
+        return Err(InvalidOption::new(
+            "headers",
+            "name one header for each field",
+        ));
     }
     let replaces_null = config.boolean(REPLACE_NULL.name);
     let mut paths: Vec<Path> = fields

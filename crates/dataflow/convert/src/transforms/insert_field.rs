@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    Config, Field, Kind, OptionDef, OptionType, Part, Plugin, Problem, Record, Schema, Transform,
-    Value, logical,
+    Config, Field, InvalidOption, Kind, OptionDef, OptionType, Part, Plugin, Record, Schema,
+    Transform, Value, logical,
 };
 
 use super::error::{Result, TransformError};
@@ -85,9 +85,12 @@ fn new(config: &Config, part: Part) -> Built {
     })
 }
 
-fn insertions(config: &Config) -> Result<(Vec<Field>, Vec<Content>), Problem> {
+fn insertions(config: &Config) -> Result<(Vec<Field>, Vec<Content>), InvalidOption> {
     if config.get("static.field").is_some() && config.get("static.value").is_none() {
-        return Err(Problem::new("static.value", "static.field needs a value"));
+        return Err(InvalidOption::new(
+            "static.value",
+            "static.field needs a value",
+        ));
     }
     let constant = Content::Constant(config.text("static.value").into());
     let timestamp = Schema::logical(Kind::Int64, logical::TIMESTAMP);
@@ -103,7 +106,7 @@ fn insertions(config: &Config) -> Result<(Vec<Field>, Vec<Content>), Problem> {
         ("static.field", Schema::new(Kind::String), constant),
     ];
     if all.iter().all(|(option, ..)| config.get(option).is_none()) {
-        return Err(Problem::new(
+        return Err(InvalidOption::new(
             "static.field",
             "name at least one field to add",
         ));

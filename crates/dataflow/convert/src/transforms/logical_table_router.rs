@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    Config, Field, Kind, OptionDef, OptionType, Part, Plugin, Problem, Record, Schema, Transform,
-    Value,
+    Config, Field, InvalidOption, Kind, OptionDef, OptionType, Part, Plugin, Record, Schema,
+    Transform, Value,
 };
 
 use super::envelope::is_change_event;
@@ -88,7 +88,7 @@ fn new(config: &Config, _: Part) -> Built {
     let key_values = match (filled(config, pattern), filled(config, replacement)) {
         (None, _) => None,
         (_, None) => {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 replacement,
                 "key.field.regex needs a replacement",
             ));

@@ -3,7 +3,7 @@
 use std::mem::take;
 use std::sync::Arc;
 
-use mainstem_plugin::{Config, Datum, OptionDef, OptionType, Problem, Schema, Value};
+use mainstem_plugin::{Config, Datum, InvalidOption, OptionDef, OptionType, Schema, Value};
 
 use super::error::{Result, TransformError};
 use super::row;
@@ -38,11 +38,12 @@ impl Path {
     }
 
     /// Reads `text`, which is part of `option`, in the configured syntax.
-    pub fn parse(config: &Config, option: &str, text: &str) -> Result<Self, Problem> {
+    pub fn parse(config: &Config, option: &str, text: &str) -> Result<Self, InvalidOption> {
         let mut path = Self::field(text, config.boolean(super::REPLACE_NULL.name));
         if config.text(SYNTAX.name) == "V2" {
-            path.names = split(text)
-                .ok_or_else(|| Problem::new(option, format!("{text} lacks a closing backtick")))?;
+            path.names = split(text).ok_or_else(|| {
+                InvalidOption::new(option, format!("{text} lacks a closing backtick"))
+            })?;
         }
         Ok(path)
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mainstem_plugin::{Config, OptionDef, OptionType, Part, Plugin, Problem, Transform};
+use mainstem_plugin::{Config, InvalidOption, OptionDef, OptionType, Part, Plugin, Transform};
 
 use super::{Built, change};
 use crate::java::Replacement;
@@ -45,7 +45,7 @@ fn new(config: &Config, _: Part) -> Built {
 
 impl Routes {
     /// Takes the names of the two options.
-    pub fn new(config: &Config, pattern: &str, replacement: &str) -> Result<Self, Problem> {
+    pub fn new(config: &Config, pattern: &str, replacement: &str) -> Result<Self, InvalidOption> {
         Ok(Self {
             rule: Replacement::new(config, pattern, replacement)?,
             known: BTreeMap::new(),

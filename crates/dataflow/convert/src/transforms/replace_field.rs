@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    Config, Datum, Field, OptionDef, OptionType, Part, Plugin, Problem, Schema, Transform, Value,
+    Config, Datum, Field, InvalidOption, OptionDef, OptionType, Part, Plugin, Schema, Transform,
+    Value,
 };
 
 use super::error::Result;
@@ -63,7 +64,7 @@ fn new(config: &Config, part: Part) -> Built {
     selection.rules.include = list("include", "whitelist");
     for pair in config.list("renames") {
         let [old, new] = Vec::from_iter(pair.split_terminator(':'))[..] else {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 "renames",
                 format!("expected OLD:NEW, not {pair}"),
             ));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    Config, OptionDef, OptionType, Part, Plugin, Problem, Schema, Transform, Value,
+    Config, InvalidOption, OptionDef, OptionType, Part, Plugin, Schema, Transform, Value,
 };
 
 use super::error::TransformError;
@@ -31,7 +31,10 @@ fn new(config: &Config, part: Part) -> Built {
     let name = filled(config, "schema.name");
     let version = config.text("schema.version").parse::<i32>().ok();
     if name.is_none() && version.is_none() {
-        return Err(Problem::new("schema.name", "set a name, a version or both"));
+        return Err(InvalidOption::new(
+            "schema.name",
+            "set a name, a version or both",
+        ));
     }
     let replaces_null = config.boolean(REPLACE_NULL.name);
     let mut schemas = SchemaCache::default();

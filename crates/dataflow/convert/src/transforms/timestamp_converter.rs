@@ -2,7 +2,8 @@
 
 use jiff::tz::TimeZone;
 use mainstem_plugin::{
-    Config, Kind, OptionDef, OptionType, Part, Plugin, Problem, Schema, Transform, Value, logical,
+    Config, InvalidOption, Kind, OptionDef, OptionType, Part, Plugin, Schema, Transform, Value,
+    logical,
 };
 
 use super::edit::{self, Edit};
@@ -60,11 +61,14 @@ fn new(config: &Config, part: Part) -> Built {
     let format = filled(config, "format")
         .map(|pattern| DatePattern::new(&pattern))
         .transpose();
-    let format = format.map_err(|cause| Problem::new("format", cause.to_string()))?;
+    let format = format.map_err(|cause| InvalidOption::new("format", cause.to_string()))?;
     let target = match (config.text("target.type"), &format) {
         ("string", Some(format)) => Target::Text(format.clone()),
         ("string", None) => {
-            return Err(Problem::new("format", "target.type=string needs a format"));
+            return Err(InvalidOption::new(
+                "format",
+                "target.type=string needs a format",
+            ));
         }
         ("unix", _) => Target::Unix,
         ("Date", _) => Target::Date,

@@ -1,7 +1,7 @@
 //! Turns the topic `orders` into `orders-20240229`.
 
 use jiff::tz::TimeZone;
-use mainstem_plugin::{Config, OptionDef, OptionType, Part, Plugin, Problem, Transform};
+use mainstem_plugin::{Config, InvalidOption, OptionDef, OptionType, Part, Plugin, Transform};
 
 use super::error::TransformError::{NoTimestamp, TimeOutOfRange};
 use super::{Built, change};
@@ -31,7 +31,7 @@ pub const PLUGIN: Plugin<dyn Transform> = Plugin {
 fn new(config: &Config, _: Part) -> Built {
     let template = config.text("topic.format").to_owned();
     let pattern = DatePattern::new(config.text("timestamp.format"))
-        .map_err(|cause| Problem::new("timestamp.format", cause.to_string()))?;
+        .map_err(|cause| InvalidOption::new("timestamp.format", cause.to_string()))?;
     change(move |record| {
         let millis = record.timestamp.ok_or(NoTimestamp)?;
         let time = pattern

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_plugin::{BadRecord, Config, Problem};
+use mainstem_plugin::{BadRecord, Config, InvalidOption};
 use reqwest::Url;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -90,14 +90,14 @@ struct Embedding<'a> {
 }
 
 impl Api {
-    pub(super) fn new(config: &Config) -> Result<Self, Problem> {
+    pub(super) fn new(config: &Config) -> Result<Self, InvalidOption> {
         let name = config.text("api");
         let own = FOREIGN.iter().filter(|(api, _)| *api == name);
         if let Some(option) = own
             .flat_map(|(_, all)| *all)
             .find(|it| config.get(it).is_some())
         {
-            return Err(Problem::new(
+            return Err(InvalidOption::new(
                 option,
                 format!("it has no effect with the api {name}; remove it, or set api"),
             ));
@@ -106,7 +106,8 @@ impl Api {
             return Ok(Self::Rows);
         }
         let model = config.get("model").filter(|it| !it.is_empty());
-        let model = model.ok_or_else(|| Problem::new("model", "set it to the name of a model"))?;
+        let model =
+            model.ok_or_else(|| InvalidOption::new("model", "set it to the name of a model"))?;
         let mut fields = json!({ "model": model });
         for (option, field) in [("dimensions", "dimensions"), ("max.tokens", "max_tokens")] {
             if config.get(option).is_some() {
@@ -127,9 +128,10 @@ impl Api {
         Ok(Self::Chat(fields))
     }
 
-    pub(super) fn url(&self, text: &str) -> Result<Url, Problem> {
+    pub(super) fn url(&self, text: &str) -> Result<Url, InvalidOption> {
         crate::http::base_url("url", text)?;
-        let mut url = Url::parse(text).map_err(|cause| Problem::new("url", cause.to_string()))?;
+        let mut url =
+            Url::parse(text).map_err(|cause| InvalidOption::new("url", cause.to_string()))?;
         let end = match self {
             Self::Rows => return Ok(url),
             Self::Embeddings(_) => "/embeddings",
@@ -194,13 +196,13 @@ impl Api {
     }
 }
 
-fn add_fields(fields: &mut Value, json: &str) -> Result<(), Problem> {
-    let more: BTreeMap<String, Value> =
-        serde_json::from_str(json).map_err(|_| Problem::new(FIELDS, "expected a JSON object"))?;
+fn add_fields(fields: &mut Value, json: &str) -> Result<(), InvalidOption> {
+    let more: BTreeMap<String, Value> = serde_json::from_str(json)
+        .map_err(|_| InvalidOption::new(FIELDS, "expected a JSON object"))?;
     for (name, value) in more {
         if OWN_FIELDS.contains(&&*name) || !fields[&name].is_null() {
             let message = format!("Mainstem or another option decides on {name}; remove it");
-            return Err(Problem::new(FIELDS, message));
+            return Err(InvalidOption::new(FIELDS, message));
         }
         fields[name] = value;
     }
@@ -267,7 +269,7 @@ fn reply(body: &[u8], may_be_cut: bool) -> Result<Answer, Unusable> {
 mod tests {
     use super::*;
 
-    fn api(options: &[(&str, &str)]) -> Result<Api, Problem> {
+    fn api(options: &[(&str, &str)]) -> Result<Api, InvalidOption> {
         let options = [&[("url", "http://a")], options].concat();
         Api::new(&Config::of(crate::function::OPTIONS, &options).ok().unwrap())
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use mainstem_connectors::CONNECTORS;
-use mainstem_plugin::{Config, Connector, Error, Guarantee, OptionType, Problem, Properties};
+use mainstem_plugin::{Config, Connector, Error, Guarantee, InvalidOption, OptionType, Properties};
 use mainstem_rows::schema::TopicSchema;
 use mainstem_security::Files;
 use mainstem_security::redact::Secrets;
@@ -398,7 +398,7 @@ impl Plan {
     pub(super) fn check(&mut self) -> Result<(), SqlError> {
         let examples = self.options.iter();
         let examples = examples.map(|(name, value)| (name.clone(), value.with_stand_ins()));
-        let invalid = |problem: Problem| SqlError::new(problem.to_string());
+        let invalid = |problem: InvalidOption| SqlError::new(problem.to_string());
         let config = self.parse(&examples.collect()).map_err(invalid)?;
         let connector = self.system.connector();
         if let Err(problem) = (connector.check)(&config) {
@@ -411,7 +411,7 @@ impl Plan {
         Ok(())
     }
 
-    fn parse(&self, properties: &Properties) -> Result<Config, Problem> {
+    fn parse(&self, properties: &Properties) -> Result<Config, InvalidOption> {
         let config = Config::parse(self.system.connector().options, properties);
         config.map_err(|mut problems| renamed(problems.swap_remove(0)))
     }
@@ -423,7 +423,7 @@ impl Plan {
         for (name, value) in &self.options {
             let resolved = value.resolve_into(files, secrets).map_err(Error::fatal)?;
             if resolved.trim().is_empty() && value.references().next().is_some() {
-                return Err(renamed(Problem::new(name, "its secret is empty")).into());
+                return Err(renamed(InvalidOption::new(name, "its secret is empty")).into());
             }
             if is_password(name) {
                 secrets.add(&resolved, HIDDEN);
@@ -440,7 +440,11 @@ impl Plan {
     }
 
     /// The worker's own keys are a secret like any other.
-    pub(super) fn check_aws_keys(&self, files: &Files, has_keys: bool) -> Result<(), Problem> {
+    pub(super) fn check_aws_keys(
+        &self,
+        files: &Files,
+        has_keys: bool,
+    ) -> Result<(), InvalidOption> {
         let option = match self.system {
             System::S3 => "aws.secret.access.key",
             System::Rest => "iceberg.catalog.s3.secret-access-key",
@@ -457,8 +461,9 @@ impl Plan {
         if !has_keys || given.is_some_and(|key| !key.trim().is_empty()) {
             return Ok(());
         }
-        check_secret(files, &Reference::Variable(AWS_SECRET.to_owned()))
-            .map_err(|why| Problem::new(option, format!("set it and the id of its key; {why}")))
+        check_secret(files, &Reference::Variable(AWS_SECRET.to_owned())).map_err(|why| {
+            InvalidOption::new(option, format!("set it and the id of its key; {why}"))
+        })
     }
 
     pub(super) fn references(&self) -> impl Iterator<Item = &Reference> {
@@ -479,9 +484,9 @@ fn own_name(option: &str) -> Option<&'static str> {
 }
 
 /// A problem with the name of the option that the user has written.
-pub(super) fn renamed(problem: Problem) -> Problem {
+pub(super) fn renamed(problem: InvalidOption) -> InvalidOption {
     match own_name(&problem.option) {
-        Some(own) => Problem::new(own, problem.message),
+        Some(own) => InvalidOption::new(own, problem.message),
         None => problem,
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use mainstem_convert::{CONVERTERS, PREDICATES, TRANSFORMS};
 use mainstem_plugin::{
-    Config, Connector, Converter, Direction, Guarantee, OptionDef, OptionType, Part, Plugin,
-    Problem, Properties,
+    Config, Connector, Converter, Direction, Guarantee, InvalidOption, OptionDef, OptionType, Part,
+    Plugin, Properties,
 };
 use mainstem_stdx::nearest;
 use regex::Regex;
@@ -39,7 +39,7 @@ impl Section {
 /// The result of [`check`].
 pub(crate) struct Checked {
     pub(crate) sections: Vec<Section>,
-    pub(crate) plan: Result<Plan, Vec<Problem>>,
+    pub(crate) plan: Result<Plan, Vec<InvalidOption>>,
     /// Options and placeholders that nothing reads. Kafka Connect ignores them, so existing configurations have some.
     pub(crate) warnings: Vec<String>,
 }
@@ -79,7 +79,7 @@ pub(crate) fn check(environment: &Environment, given: &Properties) -> Checked {
     // A statement of SQL has no place for these warnings, and no old configuration depends on them.
     if given.contains_key(options::SQL_AT) && problems.is_empty() {
         let unknown = unknown_options(given, &sections).into_iter();
-        problems.extend(unknown.map(|it| Problem::new("WITH", it)));
+        problems.extend(unknown.map(|it| InvalidOption::new("WITH", it)));
     }
     Checked {
         warnings: [unknown_options(given, &sections), unknown_providers(given)].concat(),
@@ -133,7 +133,7 @@ struct Checker<'a> {
     properties: Properties,
     secrets: Secrets,
     sections: Vec<Section>,
-    problems: Vec<Problem>,
+    problems: Vec<InvalidOption>,
 }
 
 impl Checker<'_> {
@@ -180,7 +180,7 @@ impl Checker<'_> {
     }
 
     fn refuse<T>(&mut self, option: &str, message: impl Into<String>) -> Option<T> {
-        self.problems.push(Problem::new(option, message));
+        self.problems.push(InvalidOption::new(option, message));
         None
     }
 
@@ -225,7 +225,7 @@ impl Checker<'_> {
             .ok()
     }
 
-    fn add_below(&mut self, prefix: &str, problems: impl IntoIterator<Item = Problem>) {
+    fn add_below(&mut self, prefix: &str, problems: impl IntoIterator<Item = InvalidOption>) {
         for mut problem in problems {
             // The message gets the full name, too.
             for lead in ["for configuration ", "required configuration \""] {
@@ -250,7 +250,7 @@ impl Checker<'_> {
     /// Checks which topics a sink reads. Returns its pattern, if it has one.
     fn pattern(&mut self, sink: &Config) -> Option<Regex> {
         let mut refuse_both = |message| {
-            self.problems.push(Problem::new("topics", message));
+            self.problems.push(InvalidOption::new("topics", message));
             self.refuse("topics.regex", message)
         };
         match (sink.list("topics").is_empty(), sink.text("topics.regex")) {
@@ -391,10 +391,10 @@ impl Checker<'_> {
 }
 
 /// Checks the rules that span several tables.
-fn conflict(plan: &Plan) -> Option<Problem> {
+fn conflict(plan: &Plan) -> Option<InvalidOption> {
     let name = plan.name();
     if name.is_empty() || name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
-        return Some(Problem::new(
+        return Some(InvalidOption::new(
             "name",
             format!("a name has 1 to {NAME_BYTES_MAX} bytes and no control characters"),
         ));
@@ -403,7 +403,7 @@ fn conflict(plan: &Plan) -> Option<Problem> {
     match plan.connector.direction {
         Direction::Sink(_) => {
             let topic = plan.dead_letters().filter(|topic| plan.reads(topic))?;
-            Some(Problem::new(
+            Some(InvalidOption::new(
                 "topics",
                 format!(
                     "The DLQ topic '{topic}' may not be included in the list of topics consumed by the connector"
@@ -413,7 +413,7 @@ fn conflict(plan: &Plan) -> Option<Problem> {
         Direction::Source(_) => {
             let is_required = plan.transport.text("exactly.once.support") == "required";
             (is_required && guarantee != Guarantee::ExactlyOnce).then(|| {
-                Problem::new(
+                InvalidOption::new(
                     "exactly.once.support",
                     format!("with these options, the connector is {}", guarantee.name()),
                 )

@@ -2,7 +2,7 @@
 //!
 //! Invariant: every text that leaves a task or a validation passes [`Secrets::hide`].
 
-use mainstem_plugin::{Files, Problem};
+use mainstem_plugin::{Files, InvalidOption};
 pub use mainstem_security::providers::Variables;
 use mainstem_security::providers::{SecretSource, Shared, placeholders, substitute};
 use mainstem_security::redact;
@@ -30,7 +30,7 @@ impl Secrets {
         value: &str,
         files: &Files,
         variables: &Variables,
-    ) -> Result<String, Problem> {
+    ) -> Result<String, InvalidOption> {
         substitute(value, |placeholder| {
             let (text, Some(source)) = (
                 placeholder.text,
@@ -43,7 +43,7 @@ impl Secrets {
             let secret = secret.map_err(|cause| {
                 // The placeholder stays in the option, and would be hidden as if it were the password.
                 self.add(text, text);
-                Problem::new(option, format!("{text} can't be resolved: {cause}"))
+                InvalidOption::new(option, format!("{text} can't be resolved: {cause}"))
             })?;
             self.add(&secret, text);
             Ok(Some(secret))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_plugin::{Problem, Properties};
+use mainstem_plugin::{InvalidOption, Properties};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -22,10 +22,12 @@ impl Given {
         self.over(Properties::new())
     }
 
-    pub(super) fn nulls(&self) -> Vec<Problem> {
+    pub(super) fn nulls(&self) -> Vec<InvalidOption> {
         let nulls = self.0.iter().filter(|(_, value)| value.get() == "null");
         let message = "Null value can not be supplied as the configuration value.";
-        nulls.map(|(name, _)| Problem::new(name, message)).collect()
+        nulls
+            .map(|(name, _)| InvalidOption::new(name, message))
+            .collect()
     }
 
     /// Sets the values in a configuration. Null removes one.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use mainstem_convert::{CONVERTERS, PREDICATES, TRANSFORMS};
-use mainstem_plugin::{OptionDef, OptionType, Problem, Properties};
+use mainstem_plugin::{InvalidOption, OptionDef, OptionType, Properties};
 use mainstem_web::{Json, Path, Query};
 use serde_json::{Value, json};
 
@@ -107,7 +107,7 @@ fn listed(table: &[OptionDef]) -> impl Iterator<Item = (usize, &OptionDef)> {
 }
 
 /// Each option once, with its value and its problems.
-fn rows(sections: &[Section], given: &Properties, problems: &[Problem]) -> Vec<Value> {
+fn rows(sections: &[Section], given: &Properties, problems: &[InvalidOption]) -> Vec<Value> {
     let known = sections.iter().flat_map(|section| {
         listed(section.table).map(|(order, option)| {
             (

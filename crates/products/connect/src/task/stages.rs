@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    BadRecord, Caller, ConvertError, Converter, Datum, Error, Header, Part, Predicate, Problem,
-    Record, Transform,
+    BadRecord, Caller, ConvertError, Converter, Datum, Error, Header, InvalidOption, Part,
+    Predicate, Record, Transform,
 };
 
 use super::letters::Rejection;
@@ -36,7 +36,7 @@ struct Stage<T: ?Sized> {
 }
 
 impl<T: ?Sized> Stage<T> {
-    fn new(name: &'static str, chosen: &Chosen<T>) -> Result<Self, Problem> {
+    fn new(name: &'static str, chosen: &Chosen<T>) -> Result<Self, InvalidOption> {
         Ok(Self {
             plugin: chosen.build()?,
             name,
@@ -175,7 +175,7 @@ impl Stages {
                 .transforms
                 .iter()
                 .map(conditional)
-                .collect::<Result<_, Problem>>()?,
+                .collect::<Result<_, InvalidOption>>()?,
         })
     }
 

@@ -1,6 +1,6 @@
 //! The URLs of MySQL's and MariaDB's JDBC drivers.
 
-use mainstem_plugin::{Files, Problem, Properties};
+use mainstem_plugin::{Files, InvalidOption, Properties};
 use mainstem_sinks::{MysqlServer, MysqlSslMode};
 
 use super::{OPTION, problem};
@@ -38,7 +38,7 @@ impl MysqlUrl {
         scheme: &str,
         address: &str,
         mut parameters: Properties,
-    ) -> Result<Self, Problem> {
+    ) -> Result<Self, InvalidOption> {
         let expected = format!("expected jdbc:{scheme}://HOST:PORT/DATABASE, with one host");
         let server = MysqlServer::from_url(&format!("{scheme}:{address}"), None);
         let mut server = server.map_err(|_| problem(&expected))?;
@@ -75,7 +75,7 @@ impl MysqlUrl {
         })
     }
 
-    pub(crate) fn permit(mut self, files: &Files) -> Result<MysqlServer, Problem> {
+    pub(crate) fn permit(mut self, files: &Files) -> Result<MysqlServer, InvalidOption> {
         let permit = |path: String| files.permit(OPTION, &path);
         self.server.roots = self.roots.map(permit).transpose()?;
         if let Some((certificate, key)) = self.identity {
