@@ -19,7 +19,7 @@ const OUTSIDE_DOCS: [&str; 8] = [
     "fuzz/README.md",
 ];
 
-/// People read the changelog whole, so it stays short.
+/// People read the changelog whole, so it stays short. Upgrade steps don't count, because a limit must never cost one.
 const CHANGELOG_BYTES_MAX: usize = 8000;
 
 pub(super) fn check(root: &Path) -> Result<Vec<Finding>> {
@@ -52,10 +52,12 @@ pub(super) fn check(root: &Path) -> Result<Vec<Finding>> {
 }
 
 pub(super) fn changelog(text: &str) -> Option<Finding> {
-    let bytes = text.len();
+    let parts = text.split("\n##");
+    let steps = parts.filter(|part| part.starts_with("# Upgrade steps\n"));
+    let bytes = text.len() - steps.map(str::len).sum::<usize>();
     (bytes > CHANGELOG_BYTES_MAX).then(|| {
         let what = format!(
-            "{bytes} bytes; the limit is {CHANGELOG_BYTES_MAX}. Shorten older releases, and put the details of breaks into docs/upgrades.md"
+            "{bytes} bytes without the upgrade steps; the limit is {CHANGELOG_BYTES_MAX}. Shorten older releases"
         );
         Finding::new("CHANGELOG.md", what)
     })

@@ -228,7 +228,16 @@ fn a_page_with_examples_needs_a_test_or_a_reason() {
 #[test]
 fn the_changelog_has_a_limit() {
     assert!(changelog(&"a".repeat(8000)).is_none());
-    assert!(changelog(&"a".repeat(8001)).is_some());
+    let long = "a".repeat(8001);
+    for (before, is_too_long) in [
+        ("", true),
+        ("\n### Upgrade steps\n", false),
+        ("\n### Upgrade steps\n\n### Changes\n", true),
+        ("\n### Upgrade steps\n\n## 0.1\n", true),
+    ] {
+        let found = changelog(&format!("{before}{long}"));
+        assert_eq!(found.is_some(), is_too_long, "{before}");
+    }
 }
 
 #[test]
