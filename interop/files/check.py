@@ -161,6 +161,17 @@ def text_in():
         same(loaded(file, "nameless"), rows * 2, file)
 
 
+def encodings():
+    """Python's codecs write the files. Without its label, each is refused whole."""
+    samples = {"windows-1252": "größe €", "iso-8859-2": "żółć", "koi8-r": "да", "shift_jis": "ポ表", "gbk": "汉字", "utf-16le": "😀", "utf-16be": "😀"}
+    for label, words in samples.items():
+        for name, text in (("a.csv", f"id,words\n1,{words}\n"), ("a.jsonl", f'{{"id":1,"words":"{words}"}}\n')):
+            Path(name).write_bytes(text.encode(label))
+            same(loaded(name, "--encoding", label), [{"id": 1, "words": words}], label)
+            done = subprocess.run([MAINSTEM, "produce", next(TOPICS), name], capture_output=True, timeout=60, check=False)
+            assert done.returncode == 1 and all(it in done.stderr for it in (b"line ", b"--encoding", b"no record was sent")), (label, done)
+
+
 def damage():
     """A damaged file is refused whole. A change that leaves it valid must keep the number of rows."""
     pq.write_table(TABLE.slice(0, 20), "a")
@@ -239,7 +250,7 @@ def main():
     os.environ.update(TZ="UTC", MAINSTEM_REGISTRY="off", MAINSTEM_CONNECT="off")
     time.tzset()
     command = [MAINSTEM, "server", "--data-dir", "data", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--psql", "off"]
-    checks = {check.__name__: check for check in (parquet_in, avro_in, text_in, damage, results_out, memory)}
+    checks = {check.__name__: check for check in (parquet_in, avro_in, text_in, encodings, damage, results_out, memory)}
     with tempfile.TemporaryDirectory() as folder, subprocess.Popen(command, cwd=folder, stderr=subprocess.PIPE, text=True) as node:
         try:
             os.chdir(folder)

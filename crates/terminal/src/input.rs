@@ -18,7 +18,6 @@ mod rows;
 mod survey;
 mod table;
 mod values;
-mod western;
 mod window;
 mod within;
 #[cfg(feature = "products")]
@@ -28,11 +27,14 @@ use std::fs::File;
 use std::io::{BufReader, Read};
 use std::path::Path;
 
+use mainstem_stdx::text::UTF_8;
+
 use crate::error::TerminalError;
 use crate::limits::{LOSSLESS_LINE_BYTES_MAX, READ_BYTES, RECOGNISED_LINES};
 use crate::lossless::{self, Original, Saved};
 use crate::options::{InputFormat, ProduceOptions};
 use chunks::Take;
+use lines::LineContent;
 use open::{Input, Opened};
 
 pub(crate) use chunks::{InputChunk, SplitError};
@@ -85,13 +87,8 @@ pub(crate) fn split(
 ) -> Result<(), SplitError> {
     let mut input: Input<'_> = Box::new(input);
     let mut known = recognise::by_options(options).or_else(|| recognise::by_name(origin.path?));
-    let mut is_marked = false;
     if !options.raw {
         let opened = Opened::new(input)?;
-        is_marked = matches!(
-            opened.start[..],
-            [0xef | 0xfe | 0xff, 0xbb | 0xfe | 0xff, ..]
-        );
         origin.file = origin.file.filter(|_| !opened.was_packed);
         input = match recognise::by_signature(&opened.start) {
             Some(found) => {
@@ -103,7 +100,7 @@ pub(crate) fn split(
                 opened.whole()
             }
             None => {
-                let text = open::text(known, opened, &mut take)?;
+                let text = open::text(known, opened, options.encoding.unwrap_or(UTF_8))?;
                 if let Some(
                     named @ (InputFormat::Parquet | InputFormat::Avro | InputFormat::Xlsx),
                 ) = known
@@ -138,13 +135,11 @@ pub(crate) fn split(
     if !take(InputChunk::Format { format, is_guess }) {
         return Ok(());
     }
-    let (input, warning) = western::decoded(input, format, options, is_marked);
-    let mut take = |piece| {
-        warning
-            .take()
-            .is_none_or(|it| take(InputChunk::Warning(it)))
-            && take(piece)
-    };
+    if is_guess && format == InputFormat::Lines {
+        // Lines may hold any bytes, but only if the user has chosen them.
+        let input = BufReader::with_capacity(READ_BYTES, input);
+        return lines::split(input, limit, LineContent::Text, &mut take);
+    }
     split_as(format, (options, limit), input, origin, &mut take)
 }
 
@@ -158,11 +153,15 @@ fn split_as(
     match format {
         InputFormat::Lines => {
             let input = BufReader::with_capacity(READ_BYTES, input);
-            lines::split(input, limit, options.raw, take)
+            let content = match options.raw {
+                true => LineContent::Raw,
+                false => LineContent::Bytes,
+            };
+            lines::split(input, limit, content, take)
         }
         InputFormat::Lossless => {
             let input = BufReader::with_capacity(READ_BYTES, input);
-            lines::split(input, LOSSLESS_LINE_BYTES_MAX, true, take)
+            lines::split(input, LOSSLESS_LINE_BYTES_MAX, LineContent::Raw, take)
         }
         InputFormat::Json => {
             let window = window::Window::new(input);
@@ -234,6 +233,7 @@ pub struct ChunkConverter<'a> {
 impl<'a> ChunkConverter<'a> {
     /// Fails if an option has no effect with the format, as far as the options tell it.
     pub fn new(options: &'a ProduceOptions) -> Result<Self, TerminalError> {
+        options.refuse_removed()?;
         let mut converter = Self {
             options,
             input: InputFormat::Lines,

@@ -3,7 +3,10 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use mainstem_access::own_names::COLUMNS_PROPERTY;
+use mainstem_stdx::text::Encoding;
 
+use crate::error::TerminalError;
 use crate::spelling::{self, Separator};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -108,18 +111,18 @@ pub struct ProduceOptions {
     #[cfg(feature = "products")]
     #[arg(long, value_name = "ORDER", value_parser = ["mdy", "dmy", "ymd"], ignore_case = true)]
     pub(crate) dates: Option<String>,
-    /// Don't store the types of the columns with the topic. SQL then reads cells such as 1/31/2026, TRUE and NA as text.
-    #[arg(long, env = "MAINSTEM_NO_TYPES", value_parser = clap::builder::FalseyValueParser::new())]
-    pub(crate) no_types: bool,
+    /// Removed in 0.6. It is an error, because ignoring it would change the results of queries.
+    #[arg(long, hide = true, env = "MAINSTEM_NO_TYPES", value_parser = clap::builder::FalseyValueParser::new())]
+    no_types: bool,
     /// The array inside an object whose elements are the records, such as features or data.items (json).
     #[arg(long, value_name = "PATH")]
     pub(crate) rows: Option<String>,
     /// The sheet to read, if several have data (xlsx).
     #[arg(long, value_name = "NAME")]
     pub(crate) sheet: Option<String>,
-    /// Read text in this encoding. Without it, CSV that isn't UTF-8 is read so with a warning.
-    #[arg(long, value_name = "NAME", value_parser = ["windows-1252"], ignore_case = true, conflicts_with = "raw")]
-    pub(crate) encoding: Option<String>,
+    /// The encoding of text without a byte-order mark, if it isn't UTF-8: a WHATWG label such as windows-1252, shift_jis or utf-16le.
+    #[arg(long, value_name = "LABEL", value_parser = spelling::encoding, conflicts_with = "raw")]
+    pub(crate) encoding: Option<&'static Encoding>,
     /// Delete the records that the topic has. It keeps its partitions and settings.
     #[arg(long, conflicts_with = "skip_records")]
     pub replace: bool,
@@ -167,9 +170,22 @@ impl ProduceOptions {
         ))
     }
 
+    pub(crate) fn refuse_removed(&self) -> Result<(), TerminalError> {
+        if !self.no_types {
+            return Ok(());
+        }
+        let hint = format!(
+            "leave out the option, and unset the variable. To keep a column as text, add --text FIELD (csv, xlsx)   ·   \
+             or remove all types after the load: mainstem config unset --topic {} {COLUMNS_PROPERTY}",
+            self.topic
+        );
+        let message = "--no-types and MAINSTEM_NO_TYPES were removed in 0.6";
+        Err(TerminalError::usage(message, hint))
+    }
+
     /// True if SQL reads the numbers in a column of text, because the survey tells it to.
     pub(crate) fn surveys_cells(&self) -> bool {
-        cfg!(feature = "products") && !self.decimal_comma && !self.no_types
+        cfg!(feature = "products") && !self.decimal_comma
     }
 
     /// The most that a packed Parquet file or workbook may take in `TMPDIR`. An upload uses the node's disk.

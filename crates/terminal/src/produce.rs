@@ -316,14 +316,10 @@ impl<'a> Sender<'a> {
     pub fn report_columns(&mut self) {
         #[cfg(feature = "products")]
         if self.columns.is_needed() || !self.options.files.is_empty() {
-            let lines = [self.columns.line(), self.columns.way_to_text(self.options)];
-            for line in lines.into_iter().flatten() {
+            if let Some(line) = self.columns.line() {
                 self.progress.suspend(|| (self.say)(&line));
             }
             self.columns.warnings().iter().for_each(|it| self.warn(it));
-            if self.options.no_types && self.options.dates.is_some() {
-                self.warn("--dates has no effect with --no-types");
-            }
         } else if let Some(warning) = self.columns.left_out() {
             self.warn(&warning);
         }

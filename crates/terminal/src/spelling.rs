@@ -5,6 +5,7 @@
 use std::io::{self, Write};
 
 use mainstem_client::Record;
+use mainstem_stdx::text::Encoding;
 
 use crate::streams::Escaping;
 
@@ -29,6 +30,13 @@ pub fn delimiter(text: &str) -> Result<u8, String> {
                 .to_owned(),
         ),
     }
+}
+
+/// The standard's "replacement" labels, such as `iso-2022-kr`, decode nothing.
+pub(crate) fn encoding(label: &str) -> Result<&'static Encoding, &'static str> {
+    Encoding::for_label_no_replacement(label.as_bytes()).ok_or(
+        "write a label of the WHATWG Encoding Standard, such as windows-1252, iso-8859-2, shift_jis, gbk or utf-16le",
+    )
 }
 
 /// Replaces `\t`, `\n`, `\r`, `\0`, `\\` and `\xNN` by the bytes that they stand for.

@@ -1,6 +1,8 @@
 //! General-purpose helpers that the standard library lacks. Nothing here depends on Kafka or does I/O.
 
 mod backoff;
+pub mod cell;
+pub mod csv;
 pub mod float;
 mod lock;
 mod nearest;
@@ -11,6 +13,7 @@ pub mod properties;
 mod rng;
 mod secret;
 pub mod text;
+pub mod time_pattern;
 pub mod transcript;
 pub mod units;
 

@@ -1,60 +1,70 @@
-//! Text as editors save it: with a byte-order mark, in UTF-16, or with any kind of line end.
+//! Turns the bytes of users' files into text. They are UTF-8, unless a byte-order mark or the user names another encoding.
 //!
-//! Invariant: an encoding or a binary format is read correctly or refused by its name. A setting that is misread would be ignored without a word.
+//! Invariant: nothing is guessed, and no character is replaced. A setting that is misread would be ignored without a word.
 
 mod binary;
-mod utf16;
+mod transcoder;
 
 use std::fmt;
 use std::io::{self, Read};
 
 pub use binary::Binary;
-pub use utf16::Utf16;
+pub use encoding_rs::{Encoding, UTF_8};
+pub use transcoder::Transcoder;
 
 /// The byte-order mark.
 pub const MARK: char = '\u{feff}';
 /// The first bytes of a file that decide on its format.
 pub const START_BYTES: usize = 4_096;
 
-/// True for what R, pandas, Excel, SAS, databases and people write for "no value". Letter case doesn't matter.
-pub fn is_marker(cell: &str) -> bool {
-    const MARKERS: [&str; 18] = [
-        "NA", "N/A", "N.A.", "<NA>", "#N/A", "NaN", "null", "(null)", "None", "nil", "\\N",
-        "missing", "-", "--", "–", "?", ".", "..",
-    ];
-    MARKERS.iter().any(|it| it.eq_ignore_ascii_case(cell))
-}
-
-/// An encoding that can be read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Encoding {
-    Utf8,
-    Utf16 { is_big_endian: bool },
-}
-
 /// Why bytes can't be read as text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EncodingError {
-    NotUtf8 { line: usize },
-    DamagedUtf16,
-    UnmarkedUtf16,
-    Utf32,
+    NotUtf8 {
+        line: u64,
+    },
+    /// See [`Transcoder`].
+    Invalid {
+        line: u64,
+        encoding: &'static Encoding,
+    },
+    /// Text has none. ASCII that was saved as UTF-16 or UTF-32 is valid UTF-8, so only this rule rejects it.
+    NulCharacter {
+        line: u64,
+    },
     Binary(Binary),
+}
+
+impl EncodingError {
+    /// The cause of a failed read of a [`Transcoder`], unless its input has failed.
+    pub fn of(error: &io::Error) -> Option<Self> {
+        error.get_ref()?.downcast_ref().copied()
+    }
+
+    /// What is wrong, without a remedy.
+    pub fn cause(&self) -> String {
+        match self {
+            Self::NotUtf8 { line } => format!("line {line} isn't UTF-8"),
+            Self::Invalid { line, encoding } => format!(
+                "line {line} isn't {}, or has the replacement character U+FFFD",
+                encoding.name()
+            ),
+            Self::NulCharacter { line } => {
+                format!("line {line} has a NUL character, as misread UTF-16 and UTF-32 do")
+            }
+            Self::Binary(format) => format!("the file is {format}"),
+        }
+    }
 }
 
 impl fmt::Display for EncodingError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotUtf8 { line } => write!(out, "line {line} isn't UTF-8"),
-            Self::DamagedUtf16 => out.write_str("the text is corrupt UTF-16"),
-            Self::UnmarkedUtf16 => out.write_str("the text is UTF-16 without a byte-order mark"),
-            Self::Utf32 => out.write_str("the text is UTF-32"),
-            Self::Binary(format @ (Binary::Table(_) | Binary::Document(_))) => {
-                return write!(out, "the file is {format}, not text");
-            }
-            Self::Binary(format) => return write!(out, "the file is {format}; unpack it first"),
-        }?;
-        out.write_str("; save the file as UTF-8")
+        let ending = match self {
+            Self::Binary(Binary::Table(_) | Binary::Document(_)) => ", not text",
+            Self::Binary(_) => "; unpack it first",
+            _ => "; save the file as UTF-8",
+        };
+        write!(out, "{}{ending}", self.cause())
     }
 }
 
@@ -66,42 +76,45 @@ impl From<EncodingError> for io::Error {
     }
 }
 
-/// The encoding of a file that starts with these bytes, and the bytes after its byte-order mark.
-pub fn encoding(start: &[u8]) -> Result<(Encoding, &[u8]), EncodingError> {
+/// The encoding of a file that starts with these bytes, and the bytes after its byte-order mark. Without a mark, it is `named`.
+pub fn encoding<'a>(
+    start: &'a [u8],
+    named: &'static Encoding,
+) -> Result<(&'static Encoding, &'a [u8]), EncodingError> {
     if let Some(format) = Binary::of(&start[..start.len().min(START_BYTES)]) {
         return Err(EncodingError::Binary(format));
     }
-    let utf16 = |is_big_endian| Encoding::Utf16 { is_big_endian };
-    match start {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => Err(EncodingError::Utf32),
-        [1..=0xff, 0, 0, 0, ..] | [0, 0, 0, 1..=0xff, ..] => Err(EncodingError::Utf32),
-        [0xff, 0xfe, rest @ ..] => Ok((utf16(false), rest)),
-        [0xfe, 0xff, rest @ ..] => Ok((utf16(true), rest)),
-        [0xef, 0xbb, 0xbf, rest @ ..] => Ok((Encoding::Utf8, rest)),
-        // With only ASCII characters, this is valid UTF-8, too.
-        [1..=0xff, 0, _, 0, ..] | [0, 1..=0xff, 0, _, ..] => Err(EncodingError::UnmarkedUtf16),
-        _ => Ok((Encoding::Utf8, start)),
-    }
+    let (encoding, mark_bytes) = Encoding::for_bom(start).unwrap_or((named, 0));
+    Ok((encoding, &start[mark_bytes..]))
 }
 
 /// Reads UTF-8, or UTF-16 with a byte-order mark. The text comes without the mark.
 pub fn decode(bytes: &[u8]) -> Result<String, EncodingError> {
-    let text = match encoding(bytes)? {
-        (Encoding::Utf16 { is_big_endian }, rest) => {
-            io::read_to_string(Utf16::new(rest, is_big_endian))
-                .map_err(|_| EncodingError::DamagedUtf16)
-        }
-        (Encoding::Utf8, rest) => String::from_utf8(rest.to_vec()).map_err(|error| {
-            // The added letter stands for the invalid byte, which may be the first of its line.
-            let valid = String::from_utf8_lossy(&rest[..error.utf8_error().valid_up_to()]) + "x";
-            let line = lines(&valid).count();
-            EncodingError::NotUtf8 { line }
-        }),
-    }?;
-    Ok(match text.starts_with(MARK) {
-        true => text.trim_start_matches(MARK).to_owned(),
-        false => text,
+    let (encoding, rest) = encoding(bytes, UTF_8)?;
+    let text = match encoding == UTF_8 {
+        true => utf8(rest, 1)?.to_owned(),
+        false => io::read_to_string(Transcoder::new(rest, encoding))
+            .map_err(|error| EncodingError::of(&error).expect("a slice can be read"))?,
+    };
+    Ok(text.trim_start_matches(MARK).to_owned())
+}
+
+/// Checks that bytes are text in UTF-8. They start in the line `first_line` of their file.
+pub fn utf8(bytes: &[u8], first_line: u64) -> Result<&str, EncodingError> {
+    let line_at = |offset| first_line + line_ends(&bytes[..offset]);
+    if let Some(offset) = memchr::memchr(0, bytes) {
+        let line = line_at(offset);
+        return Err(EncodingError::NulCharacter { line });
+    }
+    str::from_utf8(bytes).map_err(|error| EncodingError::NotUtf8 {
+        line: line_at(error.valid_up_to()),
     })
+}
+
+/// Counts LF, CR and CR LF.
+pub fn line_ends(bytes: &[u8]) -> u64 {
+    let ends = memchr::memchr2_iter(b'\n', b'\r', bytes);
+    ends.filter(|at| !bytes[*at..].starts_with(b"\r\n")).count() as u64
 }
 
 /// Reads to the end, and decodes.

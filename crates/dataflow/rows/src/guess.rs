@@ -8,7 +8,7 @@ mod tests;
 mod value;
 
 use mainstem_schema::scanner::{Expected, Scanner};
-use mainstem_stdx::text::is_marker;
+use mainstem_stdx::cell::{is_long_integer, is_marker, is_number};
 use serde::{Deserialize, Serialize};
 
 use crate::json;
@@ -222,7 +222,6 @@ impl Found {
             .join(InferredType::Plain(meant.unwrap_or(ColumnType::Text)));
     }
 
-    /// `01067` isn't a number in JSON, so it keeps its zero. Long integers are identifiers.
     fn cell(&self, text: &str) -> Option<ColumnType> {
         if self.strings != Strings::Cells {
             return None;
@@ -230,9 +229,8 @@ impl Found {
         if text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false") {
             return Some(ColumnType::Boolean);
         }
-        let is_number = text.parse::<f64>().is_ok() && text.parse::<serde_json::Number>().is_ok();
-        let found = narrowest(&Scalar::Number(text.into())).filter(|_| is_number)?;
-        (!growth::is_long(text)).then_some(found)
+        (is_number(text) && !is_long_integer(text))
+            .then(|| narrowest(&Scalar::Number(text.into())))?
     }
 
     fn date(&mut self, text: &str, order: Option<DateOrder>) -> Option<ColumnType> {

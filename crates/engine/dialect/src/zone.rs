@@ -10,6 +10,7 @@ use jiff::SignedDuration;
 use jiff::civil::Date;
 use mainstem_rows::limits::DAY;
 use mainstem_rows::scalar::timestamp;
+use mainstem_stdx::time_pattern::OffsetStyle;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
 
@@ -60,15 +61,9 @@ pub(crate) fn has_offset(text: &str) -> bool {
 /// An instant as PostgreSQL prints it: `2026-01-31 12:00:00.5-07`.
 pub(crate) fn print(instant: i64, zone: Tz) -> Result<String> {
     let local = Conversion::ToLocal.in_any_year(instant, zone)?;
-    Ok(clock(local)? + &print_offset(local - instant))
-}
-
-/// `-07` or `+05:30`, and seconds if there are any.
-pub(crate) fn print_offset(micros: i64) -> String {
-    let (sign, seconds) = (if micros < 0 { '-' } else { '+' }, micros.abs() / 1_000_000);
-    let (hours, minutes) = (seconds / 3600, seconds / 60 % 60);
-    let text = format!("{sign}{hours:02}:{minutes:02}:{:02}", seconds % 60);
-    text.trim_end_matches(":00").to_owned()
+    let mut text = clock(local)?;
+    OffsetStyle::Shortest.write((local - instant) / 1_000_000, &mut text);
+    Ok(text)
 }
 
 fn clock(time: i64) -> Result<String> {

@@ -41,7 +41,7 @@ use crate::limits::{EVENT_AHEAD_MAX, EVENT_TIME_END};
 pub use block::{Block, BlockInput, Findings};
 pub use cause::DecodeErrorCause;
 use computer::Computer;
-pub use csv::{DELIMITERS, split as csv_fields};
+pub use csv::split as csv_fields;
 use direct::{Direct, Layout};
 use envelope::InlineSchemas;
 pub use growth::{SchemaWidening, guessed_row, widen};

@@ -51,7 +51,7 @@ impl FlinkFlags {
                 )
             };
             client.extend(properties::read(
-                &std::fs::read_to_string(path).map_err(unreadable)?,
+                &crate::settings_file::properties(path).map_err(unreadable)?,
             ));
         }
         Ok(Some(FlinkOptions {

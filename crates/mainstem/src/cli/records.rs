@@ -25,8 +25,8 @@ use crate::limits::LAST_RECORDS_MAX;
 
 Files:
   CSV, TSV, Excel, JSON, JSON Lines, Parquet and Avro are recognised, also if they are
-  compressed with gzip or zstd. Text may be UTF-8, UTF-16 with a byte-order mark, or
-  Windows-1252. All files are checked before the first record is sent. See docs/input-files.md."
+  compressed with gzip or zstd. Text is UTF-8, unless a byte-order mark or --encoding
+  says otherwise. All files are checked before the first record is sent. See docs/input-files.md."
 )]
 pub(crate) struct ProduceCommand {
     #[command(flatten)]

@@ -111,7 +111,7 @@ fn the_types_of_a_file_reach_sql() {
     let cases = [
         ("a", "a.parquet", &prices[..], "", "p DECIMAL(12,2)", "sum(p)", "0.30"),
         ("b", "b/Day=2026-01-31/n=7/0.parquet", &prices, "", "n BIGINT", "max(day), sum(n)", "2026-01-31\t14"),
-        ("c", "c.csv", excel, "", "Windows-1252: \"Müller", "max(day), count(*) FILTER (WHERE paid), min(name), max(name), max(mass)", "2026-01-31\t1\tMüller\t€\t37"),
+        ("c", "c.csv", excel, " --encoding windows-1252", "paid BOOLEAN", "max(day), count(*) FILTER (WHERE paid), min(name), max(name), max(mass)", "2026-01-31\t1\tMüller\t€\t37"),
         ("d", "d.csv", b"day\n3/4/2026\n", "", "add --dates mdy", "day", "3/4/2026"),
         ("d", "d.csv", b"day\n3/4/2026\n", " --dates dmy --replace", "day first", "day", "2026-04-03"),
         ("d", "d.csv", b"day\n1/31/2026\n", "", "is DATE (day first) in the topic", "min(day)", "1/31/2026"),

@@ -2,6 +2,8 @@
 
 use std::io;
 
+use mainstem_stdx::text::EncodingError;
+
 use crate::error::TerminalError;
 use crate::options::InputFormat;
 
@@ -114,7 +116,7 @@ impl From<TerminalError> for SplitError {
 
 impl From<io::Error> for SplitError {
     fn from(error: io::Error) -> Self {
-        Self::Failed(error.into())
+        Self::Failed(EncodingError::of(&error).map_or_else(|| error.into(), not_text))
     }
 }
 
@@ -123,9 +125,9 @@ pub(super) fn spelled(delimiter: u8) -> String {
     format!("'{}'", delimiter.escape_ascii())
 }
 
-pub(super) fn not_utf8(line: u64) -> TerminalError {
+pub(super) fn not_text(error: EncodingError) -> TerminalError {
     TerminalError::with_hint(
-        format!("line {line} is not UTF-8"),
-        "save the file as UTF-8, add --encoding windows-1252, or convert it from its encoding with iconv",
+        error.cause(),
+        "name the encoding, such as --encoding windows-1252 for Excel's CSV or --encoding utf-16le   ·   or convert the input to UTF-8",
     )
 }

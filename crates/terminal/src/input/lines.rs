@@ -2,8 +2,10 @@
 
 use std::io::{BufRead, Read};
 
+use mainstem_stdx::text;
+
 use super::InputRecord;
-use super::chunks::{InputChunk, SplitError, Take};
+use super::chunks::{InputChunk, SplitError, Take, not_text};
 use crate::error::TerminalError;
 use crate::options::ProduceOptions;
 use crate::spelling::Separator;
@@ -48,11 +50,19 @@ impl Lines {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LineContent {
+    Text,
+    Bytes,
+    /// Bytes that cause no warning.
+    Raw,
+}
+
 /// Stops at a line that is too long, without reading the rest of it. A CR alone is part of its line, which may hold any bytes.
 pub(super) fn split(
     mut input: impl BufRead,
     limit: usize,
-    is_raw: bool,
+    content: LineContent,
     take: Take<'_>,
 ) -> Result<(), SplitError> {
     let with_newline = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(2);
@@ -64,13 +74,19 @@ pub(super) fn split(
         }
         if bytes.pop_if(|last| *last == b'\n').is_some() {
             bytes.pop_if(|last| *last == b'\r');
-        } else if line == 1 && !is_raw && bytes.contains(&b'\r') {
+        } else if line == 1 && content != LineContent::Raw && bytes.contains(&b'\r') {
             take(InputChunk::Warning(
                 "the input has CR but no LF, so it is one record: convert it with tr '\\r' '\\n', or add --raw".to_owned(),
             ));
         }
         if bytes.len() > limit {
             return Err(SplitError::TooLong { line });
+        }
+        if content == LineContent::Text {
+            let checked = text::utf8(&bytes, line);
+            checked.map_err(|error| {
+                not_text(error).or_else("to send the bytes as they are, add --raw")
+            })?;
         }
         if !take(InputChunk::Line { line, bytes }) {
             break;

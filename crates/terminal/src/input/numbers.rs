@@ -1,9 +1,8 @@
-//! Which CSV cells are numbers.
+//! Reads the number in a cell, which may have a decimal comma.
 
 use std::borrow::Cow;
 
-/// The largest integer that every JSON reader can represent exactly: 2^53.
-const EXACT_MAX: u64 = 1 << 53;
+use mainstem_stdx::cell::{is_digits, is_number};
 
 /// The JSON number in a cell that has no spaces around it. With a decimal comma, `1.234,5` is `1234.5`.
 pub(super) fn number(cell: &str, has_decimal_comma: bool) -> Option<Cow<'_, str>> {
@@ -22,35 +21,4 @@ pub(super) fn number(cell: &str, has_decimal_comma: bool) -> Option<Cow<'_, str>
     }
     number.push_str(&fraction.replacen(',', ".", 1));
     is_number(&number).then_some(Cow::Owned(number))
-}
-
-/// Whether every JSON reader keeps this number exactly. Longer integers are usually identifiers.
-pub(super) fn is_exact(number: &str) -> bool {
-    let digits = number.strip_prefix('-').unwrap_or(number);
-    !is_digits(digits)
-        || digits
-            .parse::<u64>()
-            .is_ok_and(|number| number <= EXACT_MAX)
-}
-
-pub(super) fn is_digits(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|at| at.is_ascii_digit())
-}
-
-/// Whether a cell is a valid JSON number that can be copied unchanged: no plus, no leading zeros, and digits on both sides of the point.
-fn is_number(text: &str) -> bool {
-    let unsigned = text.strip_prefix('-').unwrap_or(text);
-    let (number, exponent) = match unsigned.split_once(['e', 'E']) {
-        Some((number, exponent)) => (number, Some(exponent)),
-        None => (unsigned, None),
-    };
-    let (whole, fraction) = match number.split_once('.') {
-        Some((whole, fraction)) => (whole, Some(fraction)),
-        None => (number, None),
-    };
-    let exponent = exponent.map(|text| text.strip_prefix(['+', '-']).unwrap_or(text));
-    is_digits(whole)
-        && (whole == "0" || !whole.starts_with('0'))
-        && fraction.is_none_or(is_digits)
-        && exponent.is_none_or(is_digits)
 }

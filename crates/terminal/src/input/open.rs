@@ -1,12 +1,12 @@
-//! Turns the input into text: unpacks gzip and zstd, converts UTF-16, and skips the byte-order mark. Other formats are refused by name.
+//! Turns the input into text: unpacks gzip and zstd, converts it to UTF-8, and skips the byte-order mark. Other formats are refused by name.
 //!
 //! Invariant: unless the format is unknown, it waits for no byte after the first line end, so a record that is typed is sent at once.
 
 use std::io::{self, Cursor, Read};
 
-use mainstem_stdx::text::{self, Binary, Encoding, EncodingError, START_BYTES, Utf16};
+use mainstem_stdx::text::{self, Binary, Encoding, EncodingError, START_BYTES, Transcoder, UTF_8};
 
-use super::chunks::{InputChunk, SplitError, Take};
+use super::chunks::not_text;
 use crate::error::TerminalError;
 use crate::options::InputFormat;
 
@@ -51,33 +51,19 @@ impl<'a> Opened<'a> {
     }
 }
 
-/// `format` is `None` if the text has yet to show it.
+/// `format` is `None` if the text has yet to show it. UTF-8 passes unchecked, because a line may hold any bytes: the reader of each format checks it.
 pub(super) fn text<'a>(
     format: Option<InputFormat>,
     Opened {
         start, rest: input, ..
     }: Opened<'a>,
-    take: Take<'_>,
-) -> Result<Input<'a>, SplitError> {
-    let (encoding, rest) = match text::encoding(&start) {
-        Ok(found) => found,
-        // These are guesses from a few zeros, and a line may hold any bytes.
-        Err(EncodingError::UnmarkedUtf16 | EncodingError::Utf32)
-            if format == Some(InputFormat::Lines) && !has_mark(&start) =>
-        {
-            take(InputChunk::Warning(
-                "the input looks like UTF-16 or UTF-32 without a byte-order mark, and its bytes are sent as they are: \
-                 convert it to UTF-8, or add --raw"
-                    .to_owned(),
-            ));
-            (Encoding::Utf8, start.as_slice())
-        }
-        Err(error) => return Err(refusal(error, format).into()),
-    };
+    named: &'static Encoding,
+) -> Result<Input<'a>, TerminalError> {
+    let (encoding, rest) = text::encoding(&start, named).map_err(|error| refusal(error, format))?;
     let input = Cursor::new(rest.to_vec()).chain(input);
-    Ok(match encoding {
-        Encoding::Utf8 => Box::new(input),
-        Encoding::Utf16 { is_big_endian } => Box::new(Utf16::new(input, is_big_endian)),
+    Ok(match encoding == UTF_8 {
+        true => Box::new(input),
+        false => Box::new(Transcoder::new(input, encoding)),
     })
 }
 
@@ -115,10 +101,6 @@ pub(super) fn seekable(
     Ok(file)
 }
 
-fn has_mark(start: &[u8]) -> bool {
-    matches!(start, [0xff, 0xfe, ..] | [0, 0, 0xfe, 0xff, ..])
-}
-
 fn read_start(input: &mut Input<'_>, lines: usize) -> io::Result<Vec<u8>> {
     let (mut start, mut length) = (vec![0; START_BYTES], 0);
     while length < START_BYTES && memchr::memchr_iter(b'\n', &start[..length]).count() < lines {
@@ -140,7 +122,7 @@ fn refusal(error: EncodingError, format: Option<InputFormat>) -> TerminalError {
         _ => "",
     };
     let EncodingError::Binary(binary) = error else {
-        return TerminalError::with_hint(error.to_string(), format!("iconv converts it{raw}"));
+        return not_text(error);
     };
     let advice = match binary {
         Binary::Gzip | Binary::Zstd | Binary::Archive(_) => "unpack it first",

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use mainstem_stdx::csv::DELIMITERS;
 use mainstem_stdx::text::Binary;
 use serde::de::IgnoredAny;
 
-use super::rows::DELIMITERS;
 use crate::limits::RECOGNISED_LINES;
 use crate::options::{InputFormat, ProduceOptions};
 

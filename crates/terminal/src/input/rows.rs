@@ -1,15 +1,15 @@
-//! Splits text into CSV rows (RFC 4180), and finds their delimiter.
-//!
-//! The `csv` crate accepts any input: after a missing quote, it returns the rest of the file as one cell. This reader names the line instead.
+//! Reads the rows of a CSV file, finds their delimiter, and words their mistakes.
 
-use super::chunks::{Cells, InputChunk, SplitError, Take, not_utf8, spelled};
+use std::io;
+
+use mainstem_stdx::csv::{CsvDialect, CsvField, CsvText, DELIMITERS, QuoteError, Quoting};
+use mainstem_stdx::text::{self, EncodingError};
+
+use super::chunks::{Cells, InputChunk, SplitError, Take, not_text, spelled};
 use super::window::{Window, line_end};
 use crate::error::TerminalError;
 use crate::options::ProduceOptions;
 use crate::words::thousands;
-
-/// The delimiters that are found without `--delimiter`. The first wins a tie.
-pub(super) const DELIMITERS: [u8; 4] = *b",;\t|";
 
 #[derive(Clone, Copy)]
 struct Dialect {
@@ -26,6 +26,27 @@ struct Row {
     has_quotes: bool,
     /// Cells after the first that start with a space.
     padded_cells: usize,
+}
+
+/// The text in a window, up to the byte at `limit`. A failed read ends it, too.
+struct Bounded<'w, 'a> {
+    window: &'w mut Window<'a>,
+    limit: usize,
+    failure: Option<io::Error>,
+}
+
+impl CsvText for Bounded<'_, '_> {
+    #[inline]
+    fn bytes_from(&mut self, offset: usize) -> &[u8] {
+        if offset <= self.limit
+            && let Err(error) = self.window.peek(offset)
+        {
+            self.failure.get_or_insert(error);
+        }
+        let rest = self.window.rest();
+        let bytes = rest.get(offset..rest.len().min(self.limit + 1));
+        bytes.unwrap_or_default()
+    }
 }
 
 pub(super) struct Rows<'a> {
@@ -101,6 +122,8 @@ impl<'a> Rows<'a> {
         while self.skip_empty_lines()? {
             let end = self.end_of_line()?;
             let line = &self.window.rest()[..end];
+            // Later rows may hold NUL, but UTF-16 without a mark must not pass for UTF-8.
+            text::utf8(line, self.window.line).map_err(not_text)?;
             match named_delimiter(line) {
                 Some(named) => delimiter = delimiter.or(Some(named)),
                 None if line.trim_ascii().is_empty() => {}
@@ -175,46 +198,38 @@ impl<'a> Rows<'a> {
             delimiter,
             is_padded,
         } = dialect;
-        let limit = from + self.limit;
+        let quoting = match (self.has_quotes, is_padded) {
+            (false, _) => Quoting::Never,
+            (true, false) => Quoting::WholeField,
+            (true, true) => Quoting::PaddedField,
+        };
+        let csv = CsvDialect::new(delimiter, quoting);
         let mut text = Vec::with_capacity(self.last_size.0.min(1_024) + 16);
         let mut ends = Vec::with_capacity(self.last_size.1.min(1_024));
         let (mut at, mut has_quotes, mut padded_cells) = (from, false, 0);
-        let is_end = |byte: &u8| *byte == delimiter || *byte == b'\n' || *byte == b'\r';
         loop {
-            if is_padded {
-                let start = at;
-                at = self.after_spaces(at, limit)?;
-                padded_cells += usize::from(at > start && start > from);
-            }
-            if self.has_quotes
-                && self.window.peek(at)? == Some(b'"')
-                && let Some(end) = self.quoted(at..limit, delimiter, &mut text)?
-            {
-                (at, has_quotes) = (end, true);
+            let field = self.field(csv, at, from + self.limit)?;
+            let rest = self.window.rest();
+            if is_padded && !field.is_quoted {
+                let cell = &rest[field.value];
+                let spaces = cell.iter().take_while(|byte| **byte == b' ').count();
+                text.extend_from_slice(cell[spaces..].trim_ascii_end());
             } else {
-                let end = self
-                    .window
-                    .find(at, limit, |bytes| bytes.iter().position(is_end))?;
-                let cell = &self.window.rest()[at..end];
-                text.extend_from_slice(if is_padded {
-                    cell.trim_ascii_end()
-                } else {
-                    cell
-                });
-                at = end;
+                csv.append(rest, &field, &mut text);
             }
-            if at > limit {
-                let line = self.window.line;
-                return Err(SplitError::TooLong { line });
-            }
+            padded_cells += usize::from(at > from && rest.get(at) == Some(&b' ') && is_padded);
+            has_quotes |= field.is_quoted;
+            at = field.end;
             ends.push(text.len());
-            if self.window.peek(at)? != Some(delimiter) {
+            if rest.get(at) != Some(&delimiter) {
                 break;
             }
             text.push(delimiter);
             at += 1;
         }
-        let text = String::from_utf8(text).map_err(|_| not_utf8(self.window.line))?;
+        let line = self.window.line;
+        let text =
+            String::from_utf8(text).map_err(|_| not_text(EncodingError::NotUtf8 { line }))?;
         let cells = Cells {
             text,
             ends,
@@ -229,43 +244,39 @@ impl<'a> Rows<'a> {
         })
     }
 
-    /// Appends the cell whose quote is at the start of `room`, and returns the offset after it. `None` if the quote is ordinary text.
-    fn quoted(
+    /// The field at `start`, which must end by `limit`. The window then has the byte after it.
+    #[inline]
+    fn field(
         &mut self,
-        room: std::ops::Range<usize>,
-        delimiter: u8,
-        text: &mut Vec<u8>,
-    ) -> Result<Option<usize>, SplitError> {
-        let (open, limit, before) = (room.start, room.end, text.len());
-        let mut at = open + 1;
-        loop {
-            let quote = self
-                .window
-                .find(at, limit, |bytes| memchr::memchr(b'"', bytes))?;
-            if quote > limit || quote == self.window.rest().len() {
-                return Err(self.unclosed(open, quote, quote > limit));
+        csv: CsvDialect,
+        start: usize,
+        limit: usize,
+    ) -> Result<CsvField, SplitError> {
+        let mut text = Bounded {
+            window: &mut self.window,
+            limit,
+            failure: None,
+        };
+        let found = csv.field(&mut text, start);
+        if let Some(failure) = text.failure {
+            return Err(failure.into());
+        }
+        let (open, end) = match found {
+            Ok(field) if field.end <= limit => return Ok(field),
+            Ok(_) => {
+                let line = self.window.line;
+                return Err(SplitError::TooLong { line });
             }
-            text.extend_from_slice(&self.window.rest()[at..quote]);
-            at = quote + 1;
-            if self.window.peek(at)? != Some(b'"') {
-                break;
+            Err(QuoteError::Unclosed { open, end }) => {
+                return Err(self.unclosed(open, end, end > limit));
             }
-            text.push(b'"');
-            at += 1;
-        }
-        if delimiter != b' ' {
-            at = self.after_spaces(at, limit)?;
-        }
-        let next = self.window.peek(at)?;
-        if at > limit || next.is_none_or(|next| [delimiter, b'\n', b'\r'].contains(&next)) {
-            return Ok(Some(at));
-        }
-        let (first, last) = (self.window.line_at(open), self.window.line_at(at));
+            Err(QuoteError::TextAfterQuote { open, end }) => (open, end),
+        };
+        let (first, last) = (self.window.line_at(open), self.window.line_at(end));
         let message = match first == last {
             // Most programs that write tabs don't quote.
-            true if delimiter == b'\t' => {
-                text.truncate(before);
-                return Ok(None);
+            true if csv.delimiter == b'\t' => {
+                return self.field(CsvDialect::new(b'\t', Quoting::Never), start, limit);
             }
             true => format!("line {first} has text after the closing quote of a cell"),
             false => format!(
@@ -273,13 +284,6 @@ impl<'a> Rows<'a> {
             ),
         };
         Err(TerminalError::with_hint(message, QUOTING).into())
-    }
-
-    fn after_spaces(&mut self, mut at: usize, limit: usize) -> Result<usize, SplitError> {
-        while at <= limit && self.window.peek(at)? == Some(b' ') {
-            at += 1;
-        }
-        Ok(at)
     }
 
     fn unclosed(&self, open: usize, end: usize, is_cut: bool) -> SplitError {

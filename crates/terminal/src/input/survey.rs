@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use mainstem_stdx::text::is_marker;
+use mainstem_stdx::cell::{is_digits, is_long_integer, is_marker};
 
 use super::chunks::spelled;
-use super::numbers::{is_digits, is_exact, number};
+use super::numbers::number;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -36,7 +36,7 @@ pub(super) fn survey<'a>(
     let (mut numbers, mut markers, mut others) = (0, BTreeSet::new(), Vec::new());
     for (line, cell) in cells {
         match number(cell, has_decimal_comma) {
-            Some(number) if is_exact(&number) => numbers += 1,
+            Some(number) if !is_long_integer(&number) => numbers += 1,
             None if is_marker(cell) => _ = markers.insert(cell),
             _ => others.push((line, cell)),
         }

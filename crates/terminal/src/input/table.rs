@@ -3,7 +3,7 @@
 //! Invariant: a column has the same type in all rows, and numbers keep all their digits. The first rows wait until the types are decided,
 //! so a warning or an error about them comes before the first record.
 
-use mainstem_stdx::text::is_marker;
+use mainstem_stdx::cell::is_marker;
 
 use super::chunks::Cells;
 use super::header::Header;

@@ -180,7 +180,7 @@ fn json_objects_have_a_key_field() {
     );
     let wrong = "line 1 is not an object, so it has no field \"id\"";
     check_wrong("--format json --key id", "[1]\n", 0, wrong);
-    let wrong = "line 1 is not UTF-8";
+    let wrong = "line 1 isn't UTF-8";
     check_wrong("--format json", b"\"\xff\"\n", 0, wrong);
 }
 

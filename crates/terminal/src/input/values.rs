@@ -7,10 +7,11 @@
 
 #[cfg(feature = "products")]
 use mainstem_schema::scanner::{Expected, Scanner};
+use mainstem_stdx::text::{line_ends, utf8};
 use serde::de::IgnoredAny;
 
-use super::chunks::{InputChunk, SplitError, Take, not_utf8};
-use super::window::{Window, line_end, line_ends};
+use super::chunks::{InputChunk, SplitError, Take, not_text};
+use super::window::{Window, line_end};
 use super::within::{advice, rows_in};
 use crate::error::TerminalError;
 use crate::limits::SAMPLE_BYTES;
@@ -138,13 +139,18 @@ impl Values<'_> {
         if let Err(error) = serde_json::from_slice::<IgnoredAny>(checked)
             && !(is_cut && error.is_eof())
         {
+            // A wrong encoding is the likelier cause. The limit may have cut a character.
+            if let Err(cause) = utf8(bytes, self.window.line)
+                && !is_cut
+            {
+                return Err(not_text(cause).into());
+            }
             return Err(self.invalid(bytes, &error).into());
         }
         if is_cut {
             return Err(SplitError::TooLong { line });
         }
-        let text = str::from_utf8(bytes)
-            .map_err(|error| not_utf8(self.window.line_at(error.valid_up_to())))?;
+        let text = utf8(bytes, self.window.line).map_err(not_text)?;
         let text = match line_end(bytes) {
             Some(_) => compact(text),
             None => text.to_owned(),

@@ -4,6 +4,8 @@
 
 use std::io::{self, Read};
 
+use mainstem_stdx::text::{EncodingError, line_ends};
+
 use super::open::Input;
 use crate::limits::READ_BYTES;
 
@@ -129,7 +131,12 @@ impl<'a> Window<'a> {
         let room = self.end..self.end + READ_BYTES;
         self.bytes.resize(self.bytes.len().max(room.end), 0);
         let read = self.input.read(&mut self.bytes[room]);
-        let count = read.inspect_err(|error| self.failure = Some(error.to_string()))?;
+        let count = read.inspect_err(|error| {
+            // The transcoder repeats its error, whose kind decides on the hint.
+            self.failure = EncodingError::of(error)
+                .is_none()
+                .then(|| error.to_string());
+        })?;
         self.end += count;
         self.has_ended = count == 0;
         Ok(count > 0)
@@ -138,10 +145,4 @@ impl<'a> Window<'a> {
 
 pub(super) fn line_end(bytes: &[u8]) -> Option<usize> {
     memchr::memchr2(b'\n', b'\r', bytes)
-}
-
-/// CR LF counts once.
-pub(super) fn line_ends(bytes: &[u8]) -> u64 {
-    let ends = memchr::memchr2_iter(b'\n', b'\r', bytes);
-    ends.filter(|at| !bytes[*at..].starts_with(b"\r\n")).count() as u64
 }

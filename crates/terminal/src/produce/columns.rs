@@ -48,7 +48,7 @@ impl Columns {
 
     pub(super) fn add(&mut self, out: &mut Output, format: InputFormat, options: &ProduceOptions) {
         let strings = match format {
-            _ if options.has_value_schema() || options.no_types => return,
+            _ if options.has_value_schema() => return,
             InputFormat::Lines | InputFormat::Lossless => return,
             _ if format.has_cells() && options.surveys_cells() => Strings::Cells,
             InputFormat::Csv | InputFormat::Tsv | InputFormat::Xlsx | InputFormat::Json => {
@@ -107,23 +107,6 @@ impl Columns {
         });
         let list = all.reduce(|all, next| format!("{all}, {next}"))?;
         Some(format!("columns in SQL: {list}"))
-    }
-
-    /// The way back to text, if SQL reads some of the topic's strings as another type.
-    pub(super) fn way_to_text(&self, options: &ProduceOptions) -> Option<String> {
-        let unset = format!(
-            "mainstem config unset --topic {} {COLUMNS_PROPERTY}",
-            options.topic
-        );
-        match (self.survey.is_telling(), options.no_types) {
-            (true, false) if self.records > 0 => Some(format!(
-                "if your queries expect text, always load with --no-types, and remove these types: {unset}"
-            )),
-            (_, true) if !self.survey.fields().is_empty() => Some(format!(
-                "the topic keeps the types of an earlier file; to remove them: {unset}"
-            )),
-            _ => None,
-        }
     }
 
     pub(super) fn warnings(&self) -> Vec<String> {

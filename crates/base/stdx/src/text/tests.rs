@@ -2,25 +2,33 @@
 
 use std::io::{self, Read};
 
-use super::EncodingError::{DamagedUtf16, NotUtf8, UnmarkedUtf16, Utf32};
-use super::{Binary, Utf16, decode, lines};
+use encoding_rs::{SHIFT_JIS, UTF_16BE, UTF_16LE};
+
+use super::EncodingError::{self, Invalid, NotUtf8, NulCharacter};
+use super::{Binary, Transcoder, decode, lines};
 
 #[test]
-fn an_encoding_is_read_or_named() {
-    let cases: [(&[u8], _); 14] = [
+fn text_is_read_exactly_or_refused_with_its_line() {
+    let invalid = |line, encoding| Err(Invalid { line, encoding });
+    let cases: [(&[u8], _); 19] = [
         (b"", Ok("")),
         (b"a\xc3\xa4", Ok("aä")),
         (b"\xef\xbb\xbfa", Ok("a")),
         (b"\xef\xbb\xbf\xef\xbb\xbfa", Ok("a")),
+        (b"\xef\xbb\xbf\xef\xbf\xbd", Ok("\u{fffd}")),
+        (b"\xff\xfe", Ok("")),
         (b"\xff\xfea\0\x3d\xd8\x00\xde", Ok("a😀")),
         (b"\xfe\xff\0a\0\xe4", Ok("aä")),
-        (b"\xff\xfea\0b", Err(DamagedUtf16)),
-        (b"\xff\xfea\0\x3d\xd8", Err(DamagedUtf16)),
-        (b"a\0b\0", Err(UnmarkedUtf16)),
-        (b"\0a\0b", Err(UnmarkedUtf16)),
-        (b"\xff\xfe\0\0a\0\0\0", Err(Utf32)),
-        (b"a\0\0\0", Err(Utf32)),
+        (b"\xff\xfea\0b", invalid(1, UTF_16LE)),
+        (b"\xff\xfea\0\n\0\x3d\xd8", invalid(2, UTF_16LE)),
+        (b"\xfe\xff\xde\x00\0a", invalid(1, UTF_16BE)),
+        (b"\xff\xfe\xfd\xff", invalid(1, UTF_16LE)),
+        (b"\xe4\0b\0", Err(NulCharacter { line: 1 })),
+        (b"\0a\0b", Err(NulCharacter { line: 1 })),
+        (b"\xff\xfe\0\0a\0\0\0", Err(NulCharacter { line: 1 })),
+        (b"\n\0\0\0", Err(NulCharacter { line: 2 })),
         (b"a\n\xe4", Err(NotUtf8 { line: 2 })),
+        (b"\xef\xbb\xbfa\r\n\xe4", Err(NotUtf8 { line: 2 })),
         (b"a\rb\r\xe4", Err(NotUtf8 { line: 3 })),
     ];
     for (bytes, expected) in cases {
@@ -63,12 +71,19 @@ fn a_binary_format_is_named() {
 }
 
 #[test]
-fn a_read_may_end_inside_a_character_of_utf16() {
-    let text = "a😀ä😀";
-    let bytes: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
+fn a_read_may_end_anywhere() {
+    // The last character is cut.
+    let bytes = b"a\r\n\x93\xfa\r\n\xb1\x96";
     for at in 0..bytes.len() {
         let (first, second) = bytes.split_at(at);
-        let found = io::read_to_string(Utf16::new(first.chain(second), true));
-        assert_eq!(found.unwrap(), text, "{at}");
+        let mut reader = Transcoder::new(first.chain(second), SHIFT_JIS);
+        let mut text = Vec::new();
+        let error = reader.read_to_end(&mut text).unwrap_err();
+        assert_eq!(text, "a\r\n日\r\nｱ".as_bytes(), "{at}");
+        let again = io::read_to_string(reader).unwrap_err();
+        for error in [error, again] {
+            let (line, encoding) = (3, SHIFT_JIS);
+            assert_eq!(EncodingError::of(&error), Some(Invalid { line, encoding }));
+        }
     }
 }

@@ -13,7 +13,7 @@ use mainstem_plugin::{
     Kind, OptionDef, OptionType, Pending, Record, Schema, Source, SourceOffset, Trial, Tried,
     Value,
 };
-use mainstem_stdx::text::{self, Encoding};
+use mainstem_stdx::text::{self, EncodingError, UTF_8};
 use serde_json::{Map, Value as Json};
 
 use super::limits::{LINE_BYTES_MAX, POLL_INTERVAL, READ_BYTES_MAX};
@@ -139,9 +139,13 @@ impl FileSource {
             return Err(Error::fatal(FileError::Truncated { path, position }));
         }
         if position == 0 {
-            let cause = match text::encoding(&self.buffer) {
-                Ok((Encoding::Utf8, _)) => None,
-                Ok(_) => Some("the text is UTF-16; save the file as UTF-8".to_owned()),
+            let cause = match text::encoding(&self.buffer, UTF_8) {
+                Ok((encoding, _)) if encoding != UTF_8 => {
+                    Some("the text is UTF-16; save the file as UTF-8".to_owned())
+                }
+                Ok((_, text)) => split_line(text)
+                    .filter(|(line, _)| line.contains(&0))
+                    .map(|_| EncodingError::NulCharacter { line: 1 }.to_string()),
                 Err(cause) => Some(cause.to_string()),
             };
             if let Some(cause) = cause {

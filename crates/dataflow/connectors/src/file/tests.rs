@@ -48,6 +48,7 @@ async fn the_source_names_what_is_not_utf8() {
     for (bytes, name) in [
         (&b"\x1f\x8b\x08\n"[..], "gzip"),
         (b"\xff\xfea\0\n\0", "UTF-16"),
+        (b"a\0\n\0", "NUL character"),
     ] {
         fs::write(&file, bytes).unwrap();
         let mut task = source(&SOURCE, &options, Vec::new()).await;

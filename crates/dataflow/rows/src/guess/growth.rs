@@ -2,7 +2,7 @@
 //!
 //! Invariant: a type only becomes one that [holds it](ColumnType::widens_to), and never TEXT. So a broken record can't spoil a column.
 
-use mainstem_stdx::text::is_marker;
+use mainstem_stdx::cell::{is_long_integer, is_marker};
 
 use super::value::{decimal, fits, narrowest, wider};
 use crate::json;
@@ -11,9 +11,6 @@ use crate::scalar::time;
 use crate::scalar::value::Scalar;
 use crate::schema::{Column, ColumnType, Format, TopicSchema};
 use crate::spelling::ValueFormat;
-
-/// The largest integer that a DOUBLE keeps, with all below it.
-const EXACT_MAX: u64 = 1 << f64::MANTISSA_DIGITS;
 
 /// Widens the columns for the fields of a JSON object, and adds their marks for NULL. Returns true if one has changed.
 pub fn grow(rows: &mut TopicSchema, object: &[u8]) -> bool {
@@ -94,7 +91,7 @@ pub fn rounded<'a>(narrow: &'a TopicSchema, wide: &TopicSchema, object: &[u8]) -
 fn rounds(old: &ColumnType, new: &ColumnType, raw: &str) -> bool {
     match (old, new) {
         _ if old == new => false,
-        (_, ColumnType::Double) => is_long(raw.trim_matches('"')),
+        (_, ColumnType::Double) => is_long_integer(raw.trim_matches('"')),
         (ColumnType::Array(old), ColumnType::Array(new)) => {
             let mut elements = json::elements(raw).into_iter().flatten();
             elements.any(|it| rounds(old, new, it.get()))
@@ -116,11 +113,6 @@ fn position(rows: &TopicSchema, field: &str) -> Option<usize> {
     let names = || rows.columns.iter().map(|it| &it.name);
     let exact = names().position(|it| it == field);
     exact.or_else(|| names().position(|it| it.eq_ignore_ascii_case(field)))
-}
-
-pub(super) fn is_long(number: &str) -> bool {
-    let number = number.parse::<i128>();
-    number.is_ok_and(|it| it.unsigned_abs() > EXACT_MAX.into())
 }
 
 fn fields(object: &[u8]) -> impl Iterator<Item = json::JsonField<'_>> {

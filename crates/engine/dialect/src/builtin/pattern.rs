@@ -6,34 +6,10 @@ mod dialects;
 mod read;
 
 use jiff::civil::DateTime;
+use mainstem_stdx::time_pattern::{self, PatternItem as Item, TimeField as Field};
 use mainstem_syntax::error::SqlError;
 
 use crate::limits::TIME_PATTERN_BYTES_MAX;
-use crate::zone::print_offset;
-
-const MONTHS: [&str; 12] = [
-    "January",
-    "February",
-    "March",
-    "April",
-    "May",
-    "June",
-    "July",
-    "August",
-    "September",
-    "October",
-    "November",
-    "December",
-];
-const WEEKDAYS: [&str; 7] = [
-    "Sunday",
-    "Monday",
-    "Tuesday",
-    "Wednesday",
-    "Thursday",
-    "Friday",
-    "Saturday",
-];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Usage {
@@ -50,62 +26,6 @@ pub(super) struct Pattern {
     starts_as_iso: bool,
     /// The last second and offset that were printed, with their text. The times of a stream lie close together.
     pub(super) last: Option<(i64, i64, String)>,
-}
-
-#[derive(Debug, PartialEq)]
-enum Item {
-    Literal(char),
-    /// With zeros up to this width.
-    Number(Field, usize),
-    /// The texts for the values from 1 on.
-    Name(Field, Vec<String>),
-    /// So many digits of the second's fraction.
-    Fraction(usize),
-    /// The offset from UTC, with the text for none.
-    Offset(&'static str),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Field {
-    Year,
-    YearOfCentury,
-    IsoYear,
-    IsoWeek,
-    IsoWeekday,
-    Quarter,
-    Month,
-    Day,
-    DayOfYear,
-    /// Sunday is 1.
-    Weekday,
-    /// The morning is 1.
-    HalfOfDay,
-    Hour,
-    HourOfHalf,
-    Minute,
-    Second,
-}
-
-impl Field {
-    pub(super) fn of(self, time: DateTime) -> i16 {
-        i16::from(match self {
-            Self::Year => return time.year(),
-            Self::YearOfCentury => return time.year() % 100,
-            Self::IsoYear => return time.iso_week_date().year(),
-            Self::DayOfYear => return time.day_of_year(),
-            Self::IsoWeek => time.iso_week_date().week(),
-            Self::IsoWeekday => time.weekday().to_monday_one_offset(),
-            Self::Quarter => (time.month() + 2) / 3,
-            Self::Month => time.month(),
-            Self::Day => time.day(),
-            Self::Weekday => time.weekday().to_sunday_one_offset(),
-            Self::HalfOfDay => time.hour() / 12 + 1,
-            Self::Hour => time.hour(),
-            Self::HourOfHalf => (time.hour() + 11) % 12 + 1,
-            Self::Minute => time.minute(),
-            Self::Second => time.second(),
-        })
-    }
 }
 
 impl Pattern {
@@ -210,37 +130,8 @@ impl Pattern {
 
     /// `offset` is how far `time` is ahead of UTC, in microseconds.
     pub(super) fn print(&self, time: DateTime, offset: i64) -> String {
-        let (mut text, mut digits) = (
-            String::with_capacity(4 * self.items.len()),
-            itoa::Buffer::new(),
-        );
-        for item in &self.items {
-            match item {
-                Item::Literal(character) => text.push(*character),
-                Item::Number(field, width) => {
-                    let digits = digits.format(field.of(time));
-                    (digits.len()..*width).for_each(|_| text.push('0'));
-                    text.push_str(digits);
-                }
-                Item::Name(field, names) => {
-                    text.push_str(&names[usize::from(field.of(time).unsigned_abs()) - 1]);
-                }
-                // The leading 1 keeps the zeros.
-                Item::Fraction(width) => text
-                    .push_str(&digits.format(1_000_000_000 + time.subsec_nanosecond())[1..=*width]),
-                Item::Offset(none) if offset == 0 => text.push_str(none),
-                Item::Offset(none) => {
-                    let short = print_offset(offset);
-                    let long = format!("{short}:00")[.."+00:00".len()].to_owned();
-                    text.push_str(&match *none {
-                        "+00" => short,
-                        "+0000" => long.replace(':', ""),
-                        _ => long,
-                    });
-                }
-            }
-        }
-        text
+        // No dialect of SQL has the name of a zone.
+        time_pattern::print(&self.items, time, offset / 1_000_000, "")
     }
 }
 

@@ -6,10 +6,10 @@ use jiff::civil::{Date, DateTime};
 use jiff::{SignedDuration, Span};
 use mainstem_rows::limits::DAY;
 use mainstem_rows::scalar::{ScalarValue, TIMES};
+use mainstem_stdx::time_pattern::TimeField as Field;
 use mainstem_syntax::error::{SqlError, refusal};
 
 use super::Parameter::{self, Number, Pattern, Text, Time, Whole, Zone};
-use super::pattern::Field;
 use super::pattern::Usage::{self, PrintJava, PrintPostgres, Read};
 use super::{Arguments, Builtin, Computed, ParseCache, Returns, builtin, text_value};
 use crate::zone::Conversion;

@@ -33,8 +33,8 @@ pub enum DecodeErrorCause {
     FieldCount { found: usize, wanted: usize },
     #[error("the value has more than one line")]
     SeveralLines,
-    #[error("the line has another delimiter; declare the topic WITH (delimiter = '{delimiter}')")]
-    Delimiter { delimiter: &'static str },
+    #[error("the line has another delimiter; declare the topic WITH (delimiter = '{}')", .delimiter.escape_ascii())]
+    Delimiter { delimiter: u8 },
     #[error("a quote isn't closed; a field with a line break must be in one record")]
     OpenQuote,
     #[error("a field goes on after its closing quote")]

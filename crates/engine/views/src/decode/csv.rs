@@ -3,19 +3,18 @@
 use std::borrow::Cow;
 
 use mainstem_rows::schema::{Column, ColumnType};
+use mainstem_stdx::csv::{CsvDialect, DELIMITERS, QuoteError, Quoting};
 
 use super::DecodeErrorCause;
 use super::number::Number;
 use super::value::Scalar;
 
-/// The usual delimiters, each as the option spells it.
-pub const DELIMITERS: [(char, &str); 4] = [(',', ","), (';', ";"), ('\t', "\\t"), ('|', "|")];
 const LINE_ENDS: [char; 2] = ['\r', '\n'];
 
 /// A field for each column. An empty field is null.
 pub(super) fn line<'a>(
     text: &'a str,
-    delimiter: char,
+    delimiter: u8,
     columns: &[Column],
 ) -> Result<Vec<Option<Scalar<'a>>>, DecodeErrorCause> {
     let text = text.trim_matches(LINE_ENDS);
@@ -36,47 +35,38 @@ pub(super) fn line<'a>(
     Ok(fields.into_iter().zip(columns).map(scalar).collect())
 }
 
-pub fn split(text: &str, delimiter: char) -> Result<Vec<Cow<'_, str>>, DecodeErrorCause> {
-    let is_padding = |found: char| found == ' ' && found != delimiter;
-    let (mut fields, mut next) = (Vec::new(), Some(text).filter(|text| !text.is_empty()));
-    while let Some(text) = next {
-        let (field, rest) = match text.trim_start_matches(is_padding).strip_prefix('"') {
-            Some(inside) => quoted(inside)?,
-            None => {
-                let end = text.find([delimiter, '\r', '\n']).unwrap_or(text.len());
-                (text[..end].into(), &text[end..])
-            }
+pub fn split(text: &str, delimiter: u8) -> Result<Vec<Cow<'_, str>>, DecodeErrorCause> {
+    let dialect = CsvDialect::new(delimiter, Quoting::PaddedField);
+    let mut bytes = text.as_bytes();
+    let (mut fields, mut next) = (Vec::new(), (!text.is_empty()).then_some(0));
+    while let Some(start) = next {
+        let field = dialect
+            .field(&mut bytes, start)
+            .map_err(|error| match error {
+                QuoteError::Unclosed { .. } => DecodeErrorCause::OpenQuote,
+                QuoteError::TextAfterQuote { .. } => DecodeErrorCause::AfterQuote,
+            })?;
+        next = match bytes.get(field.end) {
+            Some(byte) if *byte == delimiter => Some(field.end + 1),
+            Some(_) => return Err(DecodeErrorCause::SeveralLines),
+            None => None,
         };
-        fields.push(field);
-        let rest = rest.trim_start_matches(is_padding);
-        next = match rest.strip_prefix(delimiter) {
-            None if rest.starts_with(LINE_ENDS) => return Err(DecodeErrorCause::SeveralLines),
-            None if !rest.is_empty() => return Err(DecodeErrorCause::AfterQuote),
-            next => next,
-        };
+        fields.push(if field.is_escaped {
+            let mut value = Vec::with_capacity(field.value.len());
+            dialect.append(bytes, &field, &mut value);
+            Cow::Owned(String::from_utf8(value).expect("only quotes were removed"))
+        } else {
+            Cow::Borrowed(&text[field.value])
+        });
     }
     Ok(fields)
 }
 
-/// Splits the text after an opening quote at the closing one.
-fn quoted(text: &str) -> Result<(Cow<'_, str>, &str), DecodeErrorCause> {
-    let mut from = 0;
-    loop {
-        let end = from + text[from..].find('"').ok_or(DecodeErrorCause::OpenQuote)?;
-        let (field, rest) = (&text[..end], &text[end + 1..]);
-        match from {
-            _ if rest.starts_with('"') => from = end + 2,
-            0 => return Ok((field.into(), rest)),
-            _ => return Ok((field.replace("\"\"", "\"").into(), rest)),
-        }
-    }
-}
-
 fn other_delimiter(text: &str, wanted: usize) -> Option<DecodeErrorCause> {
     let fits = |other| split(text, other).is_ok_and(|fields| fields.len() == wanted);
-    let (_, delimiter) = DELIMITERS
+    let delimiter = DELIMITERS
         .into_iter()
-        .find(|(other, _)| wanted > 1 && fits(*other))?;
+        .find(|other| wanted > 1 && fits(*other))?;
     Some(DecodeErrorCause::Delimiter { delimiter })
 }
 

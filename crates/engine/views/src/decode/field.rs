@@ -106,7 +106,7 @@ fn example(topic: &TopicSchema, column: &Column, origin: &Origin, scalar: Scalar
     if is_count {
         let (unit, remedy) = unit_and_remedy(topic);
         format!("{shown} as {unit} since 1970; {remedy}")
-    } else if text.is_empty() || mainstem_stdx::text::is_marker(&text) {
+    } else if text.is_empty() || mainstem_stdx::cell::is_marker(&text) {
         format!("{shown}; if that means no value, declare the topic WITH (null = '{text}')")
     } else if let ColumnType::Decimal(precision, scale) = column.column_type
         && text.parse().is_ok_and(f64::is_finite)

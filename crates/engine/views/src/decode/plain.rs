@@ -269,11 +269,9 @@ impl RowDecoder {
                 scalars.resize(self.schema.columns.len(), None);
                 Ok(scalars)
             }
-            Format::Csv { delimiter } => csv::line(
-                json::text_of(value)?,
-                delimiter.into(),
-                &self.schema.columns,
-            ),
+            Format::Csv { delimiter } => {
+                csv::line(json::text_of(value)?, delimiter, &self.schema.columns)
+            }
         }
     }
 }

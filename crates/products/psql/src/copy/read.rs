@@ -2,6 +2,7 @@
 
 use bytes::{Buf, BytesMut};
 use datafusion::arrow::datatypes::DataType;
+use mainstem_stdx::csv::{CsvDialect, Quoting};
 use pgwire::api::Type;
 
 use super::{ESCAPES, Format, Layout, SIGNATURE};
@@ -183,7 +184,9 @@ impl Reader {
         for (column, _) in &self.columns {
             let start = rest.ok_or_else(|| self.wrong("has too few columns"))?;
             let (cell, length) = match self.layout.format {
-                Format::Csv => self.layout.csv_cell(start),
+                Format::Csv => {
+                    (self.layout.csv_cell(start)).ok_or_else(|| self.wrong("ends too early"))?
+                }
                 _ => self.layout.text_cell(start),
             };
             let (null, is_forced) = (self.layout.null.as_bytes(), |it| {
@@ -243,27 +246,16 @@ impl Reader {
 
 impl Layout {
     /// The first cell of a line, and its length as it is written.
-    fn csv_cell(&self, line: &[u8]) -> (Vec<u8>, usize) {
-        let (mut cell, mut at, mut is_quoted) = (Vec::new(), 0, false);
-        while let Some(&byte) = line
-            .get(at)
-            .filter(|it| is_quoted || **it != self.delimiter)
-        {
-            at += 1;
-            match line.get(at) {
-                Some(next)
-                    if is_quoted
-                        && byte == self.escape
-                        && [self.quote, self.escape].contains(next) =>
-                {
-                    cell.push(*next);
-                    at += 1;
-                }
-                _ if byte == self.quote => is_quoted = !is_quoted,
-                _ => cell.push(byte),
-            }
-        }
-        (cell, at)
+    fn csv_cell(&self, mut line: &[u8]) -> Option<(Vec<u8>, usize)> {
+        let dialect = CsvDialect {
+            delimiter: self.delimiter,
+            quoting: Quoting::Anywhere,
+            quote: self.quote,
+            escape: self.escape,
+        };
+        let (field, mut cell) = (dialect.field(&mut line, 0).ok()?, Vec::new());
+        dialect.append(line, &field, &mut cell);
+        Some((cell, field.end))
     }
 
     fn text_cell(&self, line: &[u8]) -> (Vec<u8>, usize) {

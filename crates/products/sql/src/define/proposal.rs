@@ -82,7 +82,7 @@ pub(crate) fn for_values<V: AsRef<[u8]>>(
             let fields = Vec::from_iter(fields.into_iter().map(plain));
             source(
                 &columns(&fields),
-                &[("format", "csv"), ("delimiter", delimiter)],
+                &[("format", "csv"), ("delimiter", &delimiter)],
             )
         }
         None => source("line TEXT", &[("format", "text")]),

@@ -99,14 +99,66 @@ fn what_is_not_text_is_named_in_every_format() {
         check_refused(format, b"ORC\0\0\n", "the input is ORC");
         check_refused(format, gzip(b"PK\x03\x04\n"), "a ZIP archive");
         check_refused(format, b"\xff\xfe\0\0a\0\0\0", "UTF-32");
-        check_refused(format, b"\xff\xfe1\0\0\xd8", "corrupt UTF-16");
+        check_refused(format, b"\xff\xfe1\0\0\xd8", "line 1 isn't UTF-16LE");
         check_refused(format, &gzip(b"1")[..12], "gzip, but can't be unpacked");
     }
-    check_refused("--format csv", b"a\0,\0b\0", "UTF-16 without");
     // The search for the delimiter meets the damage first.
     let mut damaged = gzip(b"a,b;c\n1,2");
     *damaged.last_mut().unwrap() ^= 1;
     check_refused("--format csv", damaged, "can't be unpacked");
+}
+
+#[test]
+fn a_label_names_any_encoding() {
+    for (label, input, value) in [
+        ("windows-1252", &b"a\n\x80\xfc\n"[..], "€ü"),
+        ("KOI8-R", b"a\n\xc4\xc1\n", "да"),
+        // The second byte is a bar, which is no delimiter here.
+        ("shift_jis", b"a\n\x83\x7c\n", "ポ"),
+        ("utf-16le", b"a\0\n\0\xfc\0\n\0", "ü"),
+        ("utf-16be", b"\0a\0\n\0\xfc", "ü"),
+        ("utf-8", b"a\n\xef\xbf\xbd\n", "\u{fffd}"),
+        // A byte-order mark wins.
+        ("windows-1252", b"\xef\xbb\xbfa\n\xc3\xbc\n", "ü"),
+        ("windows-1252", b"\xff\xfea\0\n\0\xfc\0", "ü"),
+    ] {
+        let row = format!(r#"{{"a":"{value}"}}"#);
+        check(&format!("x.csv --encoding {label}"), input, &[&row], "");
+        check(&format!("--encoding {label}"), input, &["a", value], "");
+    }
+}
+
+#[test]
+fn other_bytes_are_refused_with_their_line_and_the_option() {
+    for (arguments, input, cause) in [
+        ("x.csv", &b"a\nM\xfcller\n"[..], "line 2 isn't UTF-8"),
+        ("x.csv", b"\xef\xbb\xbfa\n\xfc\n", "line 2 isn't UTF-8"),
+        ("x.csv", b"a\0,\0b\0", "line 1 has a NUL"),
+        ("x.csv --delimiter ,", b"\0a\0,\0b", "line 1 has a NUL"),
+        (
+            "x.csv",
+            b"\xff\xfea\0\n\0\0\xd8b\0",
+            "line 2 isn't UTF-16LE",
+        ),
+        (
+            "x.csv --encoding sjis",
+            b"a;b,c\r\n\x83",
+            "line 2 isn't Shift_JIS",
+        ),
+        ("x.csv --encoding latin1", b"a\0\n\0", "line 1 has a NUL"),
+        ("x.json", b"\n{\"a\":\"\xfc\"}", "line 2 isn't UTF-8"),
+        ("x.json", b"{\0}\0", "line 1 has a NUL"),
+        ("x.txt", b"M\xfcller\n", "line 1 isn't UTF-8"),
+        ("x.txt", b"a\0\n\0", "line 1 has a NUL"),
+    ] {
+        check_refused(arguments, input, cause);
+        check_refused(arguments, input, "--encoding");
+    }
+}
+
+#[test]
+fn the_removed_option_names_its_replacement() {
+    check_refused("x.csv --no-types", CSV, "add --text FIELD");
 }
 
 #[test]
@@ -117,12 +169,7 @@ fn lines_may_hold_any_bytes() {
         &["a\rb", "\\xe4\\x00", "PAR1\x15"],
         "",
     );
-    check(
-        "",
-        b"\0\0\0\x01x",
-        &["\0\0\0\x01x"],
-        "without a byte-order mark",
-    );
+    check("", b"\0\0\0\x01x", &["\0\0\0\x01x"], "");
     check("", "a\rb\r", &["a\rb\r"], "CR but no LF");
     check(
         "--raw",
@@ -329,11 +376,7 @@ fn a_broken_table_is_refused_before_its_first_record() {
     ] {
         check_refused("--format csv", input, cause);
     }
-    check_refused(
-        "--format csv",
-        b"a\r\xc3\xa4\r\xe4\r",
-        "line 3 is not UTF-8",
-    );
+    check_refused("--format csv", b"a\r\xc3\xa4\r\xe4\r", "line 3 isn't UTF-8");
 }
 
 #[test]

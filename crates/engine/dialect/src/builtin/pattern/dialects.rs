@@ -1,6 +1,8 @@
 //! How Java and PostgreSQL spell the fields of a pattern.
 
-use super::{Field, Item, MONTHS, PatternError, WEEKDAYS};
+use mainstem_stdx::time_pattern::{JavaPatternError, OffsetStyle, parse_java};
+
+use super::{Field, Item, PatternError};
 
 /// The longest name of a month or day. PostgreSQL pads the others.
 const NAME_WIDTH: usize = 9;
@@ -8,46 +10,25 @@ const NAME_WIDTH: usize = 9;
 /// The first one that fits counts.
 const POSTGRES_WORDS: &str = "YYYY YY IYYY IW ID Q MONTH MON MM DAY DY DDD DD D HH24 HH12 HH MI SSSS SS MS US AM PM TZH:TZM TZH OF";
 
-/// A field is a run of one letter. Other letters stand in single quotes.
-pub(super) fn java(mut rest: &str) -> Result<Vec<Item>, PatternError> {
-    let (mut items, mut is_quoted) = (Vec::new(), false);
-    while let Some(first) = rest.chars().next() {
-        let mut length = first.len_utf8();
-        if rest.starts_with("''") {
-            items.push(Item::Literal(first));
-            length = 2;
-        } else if first == '\'' {
-            is_quoted = !is_quoted;
-        } else if is_quoted || !(first.is_ascii_alphabetic() || "[]{}#\"".contains(first)) {
-            items.push(Item::Literal(first));
-        } else {
-            length = rest.len() - rest.trim_start_matches(first).len();
-            items.push(java_field(first, length)?);
+/// The letters of `DateTimeFormatter`, as in Flink.
+pub(super) fn java(pattern: &str) -> Result<Vec<Item>, PatternError> {
+    parse_java(pattern, "[]{}#\"", java_field).map_err(|error| match error {
+        JavaPatternError::UnknownField { letter: 'Y', .. } => {
+            PatternError::MixedUp("year of the week", "year")
         }
-        rest = &rest[length..];
-    }
-    if is_quoted {
-        Err(PatternError::OpenQuote)
-    } else {
-        Ok(items)
-    }
+        JavaPatternError::UnknownField { letter, count } => {
+            PatternError::Unknown(letter.to_string().repeat(count))
+        }
+        JavaPatternError::OpenQuote => PatternError::OpenQuote,
+    })
 }
 
-fn java_field(letter: char, count: usize) -> Result<Item, PatternError> {
+fn java_field(letter: char, count: usize) -> Option<Item> {
     let number = |field| Item::Number(field, count);
-    let name = |field| {
-        named(field, |name| {
-            if count == 4 {
-                name.to_owned()
-            } else {
-                format!("{name:.3}")
-            }
-        })
-    };
-    Ok(match (letter, count) {
+    let name = |field| Item::java_name(field, count);
+    Some(match (letter, count) {
         ('y' | 'u', 2) => number(Field::YearOfCentury),
         ('y' | 'u', ..=4) => number(Field::Year),
-        ('Y', _) => return Err(PatternError::MixedUp("year of the week", "year")),
         ('Q', ..=2) => number(Field::Quarter),
         ('M', ..=2) => number(Field::Month),
         ('M', ..=4) => name(Field::Month),
@@ -60,9 +41,9 @@ fn java_field(letter: char, count: usize) -> Result<Item, PatternError> {
         ('m', ..=2) => number(Field::Minute),
         ('s', ..=2) => number(Field::Second),
         ('S', ..=9) => Item::Fraction(count),
-        ('X', ..=3) => Item::Offset("Z"),
-        ('Z', ..=3) => Item::Offset("+0000"),
-        _ => return Err(PatternError::Unknown(letter.to_string().repeat(count))),
+        ('X', ..=3) => Item::OffsetOrZ(OffsetStyle::Extended),
+        ('Z', ..=3) => Item::Offset(OffsetStyle::Basic),
+        _ => return None,
     })
 }
 
@@ -101,7 +82,7 @@ fn postgres_field(written: &str, is_padded: bool) -> Option<Item> {
     let padded = |width| if is_padded { width } else { 1 };
     let number = |field, width| Item::Number(field, padded(width));
     let name = |field, width: usize| {
-        named(field, |name| {
+        Item::name(field, |name| {
             match format!("{name:0$.width$}", padded(width)) {
                 name if written == upper => name.to_ascii_uppercase(),
                 name if written.starts_with(char::is_lowercase) => name.to_ascii_lowercase(),
@@ -131,17 +112,8 @@ fn postgres_field(written: &str, is_padded: bool) -> Option<Item> {
         "MS" => Item::Fraction(3),
         "US" => Item::Fraction(6),
         "AM" | "PM" => name(Field::HalfOfDay, 2),
-        "TZH:TZM" => Item::Offset("+00:00"),
-        "TZH" | "OF" => Item::Offset("+00"),
+        "TZH:TZM" => Item::Offset(OffsetStyle::Extended),
+        "TZH" | "OF" => Item::Offset(OffsetStyle::Shortest),
         _ => return None,
     })
-}
-
-fn named(field: Field, spell: impl Fn(&str) -> String) -> Item {
-    let names: &[&str] = match field {
-        Field::Month => &MONTHS,
-        Field::Weekday => &WEEKDAYS,
-        _ => &["AM", "PM"],
-    };
-    Item::Name(field, names.iter().map(|name| spell(name)).collect())
 }

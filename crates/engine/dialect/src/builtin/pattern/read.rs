@@ -4,6 +4,7 @@ use datafusion::arrow::array::timezone::Tz;
 use datafusion::common::{Result, exec_err};
 use jiff::civil::{Date, Time};
 use mainstem_rows::scalar::{TIMES, timestamp};
+use mainstem_stdx::time_pattern::{take_digits, take_word};
 
 use super::{Field, Item, Pattern};
 use crate::builtin::times::{SECOND, micros};
@@ -12,7 +13,7 @@ use crate::zone::Conversion;
 #[derive(Default)]
 struct Reading<'a> {
     rest: &'a str,
-    fields: [Option<i32>; Field::Second as usize + 1],
+    fields: [Option<i32>; Field::Millisecond as usize + 1],
     micros: i32,
     /// In minutes.
     offset: Option<i32>,
@@ -88,17 +89,10 @@ impl<'a> Reading<'a> {
                 self.fields[*field as usize] = Some(self.digits(least, most)?.parse().ok()?);
             }
             Item::Name(field, names) => {
-                let is_next = |name: &str| {
-                    self.rest
-                        .get(..name.len())
-                        .is_some_and(|it| it.eq_ignore_ascii_case(name))
-                };
-                let (name, value) = names
-                    .iter()
-                    .map(|name| name.trim_end())
-                    .zip(1..)
-                    .find(|(name, _)| is_next(name))?;
-                (self.rest, self.fields[*field as usize]) = (&self.rest[name.len()..], Some(value));
+                let mut names = names.iter().zip(1..);
+                let (_, value) =
+                    names.find(|(name, _)| take_word(&mut self.rest, name.trim_end()))?;
+                self.fields[*field as usize] = Some(value);
             }
             Item::Fraction(width) => {
                 let digits = self
@@ -109,21 +103,15 @@ impl<'a> Reading<'a> {
                     .take(6)
                     .fold(0, |sum, digit| sum * 10 + i32::from(digit - b'0'));
             }
-            Item::Offset(_) => self.offset = Some(self.offset()?),
+            Item::Offset(_) | Item::OffsetOrZ(_) => self.offset = Some(self.offset()?),
+            Item::ZoneName => return None,
         }
         Some(())
     }
 
     fn digits(&mut self, least: usize, most: usize) -> Option<&'a str> {
-        let count = self
-            .rest
-            .bytes()
-            .take(most)
-            .take_while(u8::is_ascii_digit)
-            .count();
-        let (digits, rest) = self
-            .rest
-            .split_at(Some(count).filter(|count| *count >= least)?);
+        let mut rest = self.rest;
+        let digits = Some(take_digits(&mut rest, most)).filter(|it| it.len() >= least)?;
         self.rest = rest;
         Some(digits)
     }

@@ -6,9 +6,10 @@ use std::collections::BTreeSet;
 use mainstem_rows::guess::{TypeInference, can_be_column};
 use mainstem_rows::limits::GUESSED_COLUMNS_MAX;
 use mainstem_rows::schema::ColumnType;
-use mainstem_views::decode::{DELIMITERS, csv_fields, guess_rows};
+use mainstem_stdx::cell::is_number;
+use mainstem_stdx::csv::DELIMITERS;
+use mainstem_views::decode::{csv_fields, guess_rows};
 use serde_json::Value;
-use serde_json::value::RawValue;
 
 type Line<'a> = Vec<Cow<'a, str>>;
 
@@ -16,15 +17,15 @@ type Line<'a> = Vec<Cow<'a, str>>;
 pub(super) fn guess<V: AsRef<[u8]>>(
     values: &[V],
     firsts: &[V],
-) -> Option<(&'static str, Vec<(String, ColumnType)>)> {
-    let candidates = DELIMITERS.into_iter().filter_map(|(delimiter, option)| {
+) -> Option<(String, Vec<(String, ColumnType)>)> {
+    let candidates = DELIMITERS.into_iter().filter_map(|delimiter| {
         let lines = split(values, delimiter)?;
         let width = lines.first()?.len();
         let fits = (2..=GUESSED_COLUMNS_MAX).contains(&width)
             && lines.iter().all(|line| line.len() == width);
-        fits.then_some((width, delimiter, option, lines))
+        fits.then_some((width, delimiter, lines))
     });
-    let (width, delimiter, option, mut lines) = candidates.max_by_key(|(width, ..)| *width)?;
+    let (width, delimiter, mut lines) = candidates.max_by_key(|(width, ..)| *width)?;
     let header = split(firsts, delimiter)?
         .into_iter()
         .find(|first| is_header(first, &lines));
@@ -40,10 +41,11 @@ pub(super) fn guess<V: AsRef<[u8]>>(
         None if types.iter().all(|guess| *guess == ColumnType::Text) => return None,
         None => (1..=width).map(|at| format!("column{at}")).collect(),
     };
+    let option = delimiter.escape_ascii().to_string();
     (types.len() == width).then(|| (option, names.into_iter().zip(types).collect()))
 }
 
-fn split<V: AsRef<[u8]>>(values: &[V], delimiter: char) -> Option<Vec<Line<'_>>> {
+fn split<V: AsRef<[u8]>>(values: &[V], delimiter: u8) -> Option<Vec<Line<'_>>> {
     let lines = values.iter().map(|value| {
         let text = str::from_utf8(value.as_ref()).ok()?;
         let is_json = text.starts_with(['[', '{']);
@@ -69,16 +71,14 @@ fn is_header(first: &Line<'_>, lines: &[Line<'_>]) -> bool {
         && others.all(|line| line.iter().zip(first).all(|(field, name)| field != name))
 }
 
-/// A line as a JSON object. `01067` isn't a number in JSON, so it keeps its zero.
+/// A line as a JSON object.
 fn object(line: &Line<'_>) -> String {
-    let fields = line.iter().enumerate().map(|(at, field)| {
-        let is_number = field.starts_with(|it: char| it.is_ascii_digit() || it == '-')
-            && serde_json::from_str::<&RawValue>(field).is_ok();
-        match &**field {
-            "" => format!("\"{at}\":null"),
-            text if is_number || matches!(text, "true" | "false") => format!("\"{at}\":{text}"),
-            text => format!("\"{at}\":{}", Value::from(text)),
+    let fields = line.iter().enumerate().map(|(at, field)| match &**field {
+        "" => format!("\"{at}\":null"),
+        text if is_number(text.trim_ascii_end()) || matches!(text, "true" | "false") => {
+            format!("\"{at}\":{text}")
         }
+        text => format!("\"{at}\":{}", Value::from(text)),
     });
     format!("{{{}}}", fields.collect::<Vec<_>>().join(","))
 }

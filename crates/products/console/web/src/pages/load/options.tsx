@@ -58,7 +58,7 @@ export function OptionFields({ options, onChange, isWorkbook, messages }: Props)
         <Select {...field("dates")} options={DATES} />
         {!isWorkbook && (
           <>
-            <Select {...field("encoding")} options={[["", "detected"], "windows-1252"]} />
+            <TextField {...field("encoding")} placeholder="UTF-8, or windows-1252, shift_jis …" />
             <TextField {...field("delimiter")} placeholder="detected, or ; or \t" />
           </>
         )}
