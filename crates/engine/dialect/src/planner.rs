@@ -115,25 +115,4 @@ fn frame_of(state: SessionState, plan: LogicalPlan) -> Result<DataFrame> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn statements_that_could_end_the_node_are_refused() {
-        for (sql, wanted) in [
-            ("SELECT * INTO t FROM range(9)", "SELECT INTO"),
-            ("SELECT arrow_cast(1, 'List(Int8)')", "Invalid function"),
-            ("SELECT arrow_typeof(1)", "Invalid function"),
-            ("SELECT arrow_field(1)", "Invalid function"),
-            ("SELECT arrow_metadata(1)", "Invalid function"),
-            ("SELECT arrow_try_cast(1, 'List(Int8)')", "Invalid function"),
-        ] {
-            let context = planner();
-            let plan = context.state().create_logical_plan(sql).await;
-            let refusal = plan
-                .and_then(|plan| frame_of(context.state(), plan))
-                .unwrap_err();
-            assert!(refusal.to_string().contains(wanted), "{sql}: {refusal}");
-        }
-    }
-}
+mod tests;

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{CastKind, Expr, Query};
 
+use crate::error_text::ErrorText;
 use crate::limits::CAST_COLUMNS_MAX;
 use crate::statement::{normal, type_meaning};
 use crate::walk;
@@ -43,12 +44,16 @@ impl Casts {
 
     /// Adds the columns that may have caused an error, if a cast has failed.
     pub fn name(&self, message: &str) -> String {
-        let is_cast = ["Cast error", "Cannot cast", "Parser error"];
-        if self.0.is_empty() || !is_cast.iter().any(|it| message.contains(it)) {
+        let is_cast = [
+            ErrorText::CastFailed,
+            ErrorText::CannotCast,
+            ErrorText::ParseFailed,
+        ];
+        if self.0.is_empty() || !is_cast.iter().any(|it| it.is_in(message)) {
             return message.to_owned();
         }
-        let target = message.rsplit_once(" to value of ");
-        let target = target.map(|(_, rest)| first_word(rest));
+        let target = ErrorText::CastTarget.parts(message);
+        let target = target.map(|[_, target]| first_word(target));
         let is_known = self.0.iter().any(|(_, it)| Some(&**it) == target);
         let casts = self.0.iter();
         let casts = casts.filter(|(_, it)| !is_known || Some(&**it) == target);

@@ -36,6 +36,8 @@ pub struct SqlError {
 pub enum ErrorClass {
     Other,
     Syntax,
+    /// The statement is nested too deeply for the parser.
+    TooDeep,
     Unsupported,
     NoSchema,
     NoTable,

@@ -5,8 +5,8 @@
 pub mod casts;
 mod dialect;
 pub mod error;
+pub mod error_text;
 mod expressions;
-mod fault;
 pub mod hide;
 pub mod limits;
 pub mod planner_error;

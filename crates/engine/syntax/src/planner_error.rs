@@ -10,41 +10,43 @@ use mainstem_rows::schema::{identifier, quoted, type_name};
 use mainstem_rows::spelling::DateOrder;
 
 use crate::error::{ErrorClass, SqlError, TextSpan};
+use crate::error_text::{self, ErrorText};
 use crate::limits::CAUSE_BYTES_MAX;
 use crate::walk;
 
 /// `tables` are the names to suggest if a table doesn't exist.
 pub fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
-    let error = convert(error, tables).of(crate::fault::of(error));
+    let error = convert(error, tables).of(error_text::class(error));
     match without_internals(&error.message) {
-        Some(plain) => plain.at(error.place).of(ErrorClass::Unsupported),
+        Some(plain) => plain.at(error.place),
         None => error,
     }
 }
 
 /// Replaces a message that has parts of a plan in Rust's notation, or that sends the user to DataFusion's project.
 fn without_internals(message: &str) -> Option<SqlError> {
-    if message.contains("OuterReferenceColumn(") || message.contains("outer_ref(") {
-        return Some(correlated());
+    if ErrorText::OuterColumnNotation.is_in(message) || ErrorText::OuterRefNotation.is_in(message) {
+        return Some(correlated().of(ErrorClass::Unsupported));
     }
     let marks = [
-        "Field { ",
-        "Column { ",
-        "Ident { ",
-        "span: Span",
-        "Internal error: ",
+        ErrorText::FieldNotation,
+        ErrorText::ColumnNotation,
+        ErrorText::IdentNotation,
+        ErrorText::SpanNotation,
+        ErrorText::InternalError,
     ];
-    let at = marks.iter().filter_map(|it| message.find(it)).min()?;
+    let starts = marks.iter().filter_map(|it| it.split_once(message));
+    let at = starts.map(|(start, _)| start.len()).min()?;
     // A value can have any text.
     if message[..at].matches('\'').count() % 2 == 1 {
         return None;
     }
     let before = message[..at].split(['(', '[', '{']).next()?;
-    let inner = message.split_once("Internal error: ").map(|it| it.1);
+    let inner = ErrorText::InternalError.split_once(message).map(|it| it.1);
     let inner = inner.and_then(|it| it.split(['(', '[', '{', '\n']).next());
     let cause = inner.unwrap_or(before).trim_end_matches([' ', ':', '.']);
-    let cause = cause.trim_start_matches("not supported yet: ");
-    let error = SqlError::new(format!("this form of query isn't supported: {cause}"));
+    let error = SqlError::new(format!("this form of query isn't supported: {cause}"))
+        .of(ErrorClass::Unsupported);
     Some(error.hint("write it with a JOIN or a CAST, or split it into views"))
 }
 
@@ -72,38 +74,7 @@ fn convert(error: &DataFusionError, tables: &[&str]) -> SqlError {
                 .unwrap_or_else(|| shortened(&cause.to_string())),
         },
         DataFusionError::Plan(message) => plan(message, tables),
-        DataFusionError::NotImplemented(message) if is_misplaced_subquery(message) => {
-            SqlError::new("IN, EXISTS, ANY and ALL with a subquery work only in WHERE and HAVING")
-                .hint("compare (SELECT count(*) ...) instead")
-        }
-        DataFusionError::NotImplemented(message)
-            if message.contains("expression ScalarSubquery") =>
-        {
-            correlated()
-        }
-        DataFusionError::NotImplemented(message) if message.contains("'approx_distinct' for") => {
-            SqlError::new("in a query, approx_distinct doesn't take this type")
-                .hint("CAST the value to TEXT")
-        }
-        DataFusionError::NotImplemented(message)
-            if message.starts_with(crate::fault::MISPLACED_AGGREGATE) =>
-        {
-            SqlError::new("an aggregate can't be here, such as inside another one")
-                .hint("compute it in a subquery")
-        }
-        DataFusionError::NotImplemented(message)
-            if message.starts_with(crate::fault::MISPLACED_WINDOW) =>
-        {
-            SqlError::new("a window function works only in SELECT and ORDER BY")
-                .hint("compute it in a subquery")
-        }
-        DataFusionError::NotImplemented(message) if message.starts_with("FETCH") => {
-            SqlError::new("FETCH takes only the form FETCH FIRST n ROWS ONLY, without LIMIT")
-                .hint("for WITH TIES, filter on rank() OVER (ORDER BY ...) <= n")
-        }
-        DataFusionError::NotImplemented(message) => {
-            SqlError::new(format!("not supported yet: {message}"))
-        }
+        DataFusionError::NotImplemented(message) => unsupported(message),
         DataFusionError::ArrowError(cause, _) => failed_cast(&cause.to_string()),
         DataFusionError::Execution(message) | DataFusionError::ResourcesExhausted(message) => {
             shortened(message)
@@ -112,11 +83,48 @@ fn convert(error: &DataFusionError, tables: &[&str]) -> SqlError {
     }
 }
 
-/// DataFusion's message has the expression in Rust's notation.
-fn is_misplaced_subquery(message: &str) -> bool {
-    let expression = message.strip_prefix("Physical plan does not support logical expression ");
-    let kind = expression.and_then(|expression| expression.split('(').next());
-    matches!(kind, Some("InSubquery" | "Exists" | "SetComparison"))
+fn unsupported(message: &str) -> SqlError {
+    let advice = |row: &ErrorText| {
+        let (message, hint) = match row {
+            ErrorText::MisplacedIn | ErrorText::MisplacedExists | ErrorText::MisplacedAny => (
+                "IN, EXISTS, ANY and ALL with a subquery work only in WHERE and HAVING",
+                "compare (SELECT count(*) ...) instead",
+            ),
+            ErrorText::CorrelatedSubquery => return Some(correlated()),
+            ErrorText::ApproxDistinctType => (
+                "in a query, approx_distinct doesn't take this type",
+                "CAST the value to TEXT",
+            ),
+            ErrorText::MisplacedAggregate => (
+                "an aggregate can't be here, such as inside another one",
+                "compute it in a subquery",
+            ),
+            ErrorText::MisplacedWindow => (
+                "a window function works only in SELECT and ORDER BY",
+                "compute it in a subquery",
+            ),
+            ErrorText::Fetch => (
+                "FETCH takes only the form FETCH FIRST n ROWS ONLY, without LIMIT",
+                "for WITH TIES, filter on rank() OVER (ORDER BY ...) <= n",
+            ),
+            ErrorText::DotWithoutField => (
+                "a point needs the name of a field after it",
+                "write a name that is a keyword in double quotes",
+            ),
+            _ => return None,
+        };
+        Some(SqlError::new(message).hint(hint))
+    };
+    let mut rows = ErrorText::ALL.iter().filter(|it| it.is_in(message));
+    rows.find_map(advice)
+        .or_else(|| without_internals(message))
+        .unwrap_or_else(|| SqlError::new(format!("not supported yet: {message}")))
+}
+
+/// `call` has the types of the arguments, as in `avg(TEXT)`.
+pub fn unfit_arguments(call: &str) -> SqlError {
+    SqlError::new(format!("the arguments don't fit the function: {call}"))
+        .of(ErrorClass::NoFunction)
 }
 
 /// Leaves out the middle of a long message. It can quote a huge value, and a step of a view holds a message for each row that failed.
@@ -198,56 +206,48 @@ fn unknown_column(error: &SchemaError) -> SqlError {
 
 /// The planner names an unknown table only in its message.
 fn plan(message: &str, tables: &[&str]) -> SqlError {
-    if message.starts_with("Dot access not supported") {
-        return SqlError::new("a point needs the name of a field after it")
-            .hint("write a name that is a keyword in double quotes");
-    }
-    if message.starts_with("Correlated scalar subquery must be aggregated") {
+    if ErrorText::UnaggregatedSubquery.is_in(message) {
         return SqlError::new(message)
             .hint("use a LEFT JOIN, or select an aggregate such as max()");
     }
     let mismatches = [
-        "Cannot infer common",
-        "Cannot coerce",
-        "There isn't a common type",
+        ErrorText::UnfitOperands,
+        ErrorText::UnfitArithmetic,
+        ErrorText::UnfitLike,
     ];
-    if mismatches.iter().any(|it| message.starts_with(it)) {
+    if mismatches.iter().any(|it| it.is_in(message)) {
         return SqlError::new(with_sql_types(message));
     }
     if let Some(error) = foreign_function(message) {
         return error;
     }
     if let Some(call) = unfit_call(message) {
-        let call = with_sql_types(call);
-        return SqlError::new(format!("the arguments don't fit the function: {call}"))
-            .of(ErrorClass::NoFunction)
-            .hint("check the number and the types of the arguments. To convert one: CAST(value AS TYPE)");
+        return unfit_arguments(&with_sql_types(call)).hint(
+            "check the number and the types of the arguments. To convert one: CAST(value AS TYPE)",
+        );
     }
-    if let Some(column) = ungrouped(message) {
+    if let Some([_, column]) = ErrorText::UngroupedColumn.parts(message) {
         let message =
             format!("column \"{column}\" is neither in GROUP BY nor in an aggregate function");
         return SqlError::new(message).hint("add it to GROUP BY, or use a function such as max()");
     }
-    match message.strip_prefix("Unsupported compound identifier '") {
-        Some(rest) if let Some((name, _)) = rest.rsplit_once("'. Expected") => {
-            with_points(name, tables)
-        }
-        _ => unknown_table(message, tables),
+    if let Some([name]) = ErrorText::LongTableName.parts(message) {
+        return with_points(name, tables);
+    }
+    match ErrorText::UnknownTable.parts(message) {
+        Some([name]) => unknown_table(name, tables),
+        None => SqlError::new(message),
     }
 }
 
-fn unknown_table(message: &str, tables: &[&str]) -> SqlError {
-    let missing = message
-        .strip_prefix("table '")
-        .and_then(|rest| rest.strip_suffix("' not found"))
-        .map(|name| name.strip_prefix("datafusion.public.").unwrap_or(name));
-    let Some(name) = missing else {
-        return SqlError::new(message);
-    };
+/// The planner puts its default catalog and schema before a name that has none.
+fn unknown_table(full_name: &str, tables: &[&str]) -> SqlError {
+    let plain_name = full_name.strip_prefix("datafusion.public.");
+    let name = plain_name.unwrap_or(full_name);
     if let Some(error) = foreign_catalog(name) {
         return error;
     }
-    if name.contains('.') && !message.contains("'datafusion.public.") {
+    if name.contains('.') && plain_name.is_none() {
         return with_points(name.strip_prefix("datafusion.").unwrap_or(name), tables);
     }
     let error = SqlError::new(format!("there is no source or table \"{name}\""));
@@ -315,8 +315,8 @@ pub fn with_written_call(error: DataFusionError, query: &sqlparser::ast::Query) 
 
 /// Renames the type in "Cannot cast string 'a' to value of Int64 type", and leaves the value alone.
 fn failed_cast(message: &str) -> SqlError {
-    match message.rsplit_once("' to value of ") {
-        Some((value, to)) if to.ends_with(" type") => {
+    match ErrorText::CastTarget.parts(message) {
+        Some([value, to, ""]) => {
             let text = value.split_once('\'').map_or("", |it| it.1);
             let is_date =
                 to.starts_with("Date") && DateOrder::ALL.iter().any(|it| it.iso(text).is_some());
@@ -328,7 +328,7 @@ fn failed_cast(message: &str) -> SqlError {
                     "TRY_CAST gives NULL for such a text; if it means no value, declare the topic WITH (null = '...')"
                 }
             };
-            shortened(&format!("{value}' to value of {}", with_sql_types(to))).hint(hint)
+            shortened(&format!("{value}' to value of {} type", with_sql_types(to))).hint(hint)
         }
         _ => shortened(message),
     }
@@ -357,23 +357,14 @@ fn with_sql_types(text: &str) -> String {
     words.collect()
 }
 
-/// The column that a query with aggregates selects, but doesn't group by.
-fn ungrouped(message: &str) -> Option<&str> {
-    let (before, _) = message.split_once("\" must appear in the GROUP BY clause")?;
-    Some(before.rsplit_once("column \"")?.1)
-}
-
 /// The call with the types of its arguments. The rest of the message lists all signatures twice, in up to 20 lines.
 fn unfit_call(message: &str) -> Option<&str> {
-    let (_, rest) = message.split_once("matches the given name and argument types '")?;
-    Some(rest.split_once("'. ")?.0)
+    ErrorText::UnfitCall.parts(message).map(|[_, call]| call)
 }
 
 /// Explains a function of another dialect. The planner suggests the nearest spelling, however far it is, such as `ln` for `len`.
 fn foreign_function(message: &str) -> Option<SqlError> {
-    let (name, guess) = message
-        .strip_prefix("Invalid function '")?
-        .split_once('\'')?;
+    let [name, guess] = ErrorText::UnknownFunction.parts(message)?;
     let hint = match name {
         "len" => "use length(text)",
         "getdate" | "sysdate" => "use now()",
@@ -390,7 +381,7 @@ fn foreign_function(message: &str) -> Option<SqlError> {
         "current_watermark" => "a view puts late records into its topic late.NAME by itself",
         "sha1" | "sha2" | "sha512" | "digest" => "use sha256(text) or md5(text)",
         "time_bucket" => "use date_bin(INTERVAL '5 minutes', time)",
-        _ if mainstem_stdx::nearest(name, guess.split('\'').nth(1)).is_some() => return None,
+        _ if mainstem_stdx::nearest(name, [guess]).is_some() => return None,
         _ => return Some(shortened(&format!("Invalid function '{name}'"))),
     };
     Some(

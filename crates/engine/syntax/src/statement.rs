@@ -31,7 +31,7 @@ use sqlparser::ast::Query;
 use sqlparser::keywords::Keyword;
 
 use crate::dialect::Mainstem;
-use crate::error::{SqlError, TextSpan};
+use crate::error::{ErrorClass, SqlError, TextSpan};
 pub use crate::expressions::{arguments_of, call, cast, constant, take};
 pub use capitals::fold_capitals;
 pub use columns::{enclose, hide_system_columns, names_column, names_system_column, with_names};
@@ -338,7 +338,7 @@ pub struct Modifiers {
 /// Parses statements that are separated by semicolons.
 pub fn parse_with(text: &str, add: AddColumns) -> Result<Vec<Parsed>, SqlError> {
     match parse_in(text, &Mainstem::Strict, add) {
-        Err(error) if error.message != input::TOO_DEEP => {
+        Err(error) if error.fault != ErrorClass::TooDeep => {
             parse_in(text, &Mainstem::Lenient, add).map_err(|error| advise_quotes(error, text))
         }
         parsed => parsed,

@@ -5,7 +5,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Mutex};
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::{DFSchema, Result, plan_datafusion_err};
+use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
@@ -15,6 +15,8 @@ use mainstem_rows::scalar::ColumnBuilder;
 use mainstem_rows::scalar::loops::map_rows;
 use mainstem_rows::schema::type_name;
 use mainstem_stdx::lock;
+use mainstem_syntax::error::refusal;
+use mainstem_syntax::planner_error::unfit_arguments;
 
 use super::{Builtin, ParseCache, all};
 
@@ -67,10 +69,7 @@ impl Function {
             .find_map(|it| Some((it, it.casts(types)?)));
         found.ok_or_else(|| {
             let types = Vec::from_iter(types.iter().map(type_name)).join(", ");
-            plan_datafusion_err!(
-                "the arguments don't fit the function: {}({types})",
-                self.name
-            )
+            refusal(unfit_arguments(&format!("{}({types})", self.name)))
         })
     }
 }

@@ -1,6 +1,7 @@
 //! DataFusion leaves casts out of the name of an expression, and refuses two expressions with one name: `sum(a), sum(a::DOUBLE)`.
 //!
-//! Only a query that failed for this reason is rewritten, so the others keep their plans and the names of their columns.
+//! Only a query that failed for this reason is rewritten, so the others keep their plans and the names of their columns. The syntax
+//! can't tell which queries those are: `sum(t.a)` and `sum(a::DOUBLE)` clash only if `a` turns out to be a column of `t`.
 
 use std::ops::ControlFlow;
 
@@ -11,6 +12,7 @@ use datafusion::logical_expr::{self, LogicalPlan};
 use datafusion::sql::sqlparser::ast::{
     CaseWhen, Expr, Ident, Query, Select, SelectItem, Value, VisitorMut,
 };
+use mainstem_syntax::error_text::ErrorText;
 use mainstem_syntax::statement::take;
 use mainstem_syntax::walk;
 
@@ -41,8 +43,8 @@ pub(super) fn check_groups(plan: &LogicalPlan) -> Result<()> {
 /// The query with each cast's type in its name. `None` after any other error.
 pub(super) fn with_distinct_names(query: &Query, error: &DataFusionError) -> Option<Box<Query>> {
     let text = error.to_string();
-    let causes = ["unique expression names", "duplicate unqualified field"];
-    causes.iter().any(|it| text.contains(it)).then(|| {
+    let causes = [ErrorText::DuplicateExpression, ErrorText::DuplicateField];
+    causes.iter().any(|it| it.is_in(&text)).then(|| {
         let mut renamed = Box::new(query.clone());
         let _ = walk::visit_mut(&mut renamed, &mut Namer);
         renamed

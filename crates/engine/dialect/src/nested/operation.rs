@@ -13,6 +13,8 @@ use datafusion::logical_expr::{
 };
 use mainstem_rows::schema::{named, type_name};
 use mainstem_rows::shape::{element_type, map_parts};
+use mainstem_syntax::error::refusal;
+use mainstem_syntax::planner_error::unfit_arguments;
 
 use super::kernels::{self, Comparison};
 use super::lists::ListFunction;
@@ -257,11 +259,10 @@ impl ScalarUDFImpl for Function {
             (Operation::Element, [of, key]) => {
                 plan_err!("{of} can't have a subscript of type {key}")
             }
-            _ => plan_err!(
-                "the arguments don't fit the function: {}({})",
-                self.name(),
-                names.join(", ")
-            ),
+            _ => {
+                let call = format!("{}({})", self.name(), names.join(", "));
+                Err(refusal(unfit_arguments(&call)))
+            }
         }
     }
 

@@ -8,9 +8,8 @@ use sqlparser::tokenizer::{Span, Token, TokenWithSpan, Tokenizer};
 use super::{Emit, Modifiers, Name, operators, size, windows};
 use crate::dialect::Mainstem;
 use crate::error::{ErrorClass, SqlError, TextSpan};
+use crate::error_text::ErrorText;
 use crate::limits::{DEPTH_MAX, OPERATORS_MAX, QUERY_PARTS_MAX, TABLES_MAX};
-
-pub(super) const TOO_DEEP: &str = "the statement is nested too deeply";
 
 /// Texts that aren't the user's start at multiples of this line. Their spans stay unique, but give no place.
 const ELSEWHERE: u64 = 1 << 32;
@@ -41,7 +40,7 @@ pub fn place(span: Span) -> Option<TextSpan> {
 }
 
 fn too_deep() -> SqlError {
-    SqlError::new(TOO_DEEP).hint(format!(
+    SqlError::new("the statement is nested too deeply").of(ErrorClass::TooDeep).hint(format!(
         "nest fewer than {DEPTH_MAX} levels: give one CASE several WHENs, or split the query into views"
     ))
 }
@@ -284,10 +283,9 @@ impl<'a> Input<'a> {
                 return too_deep().at(self.place());
             }
         };
-        let located = message
-            .rsplit_once(" at Line: ")
-            .and_then(|(message, place)| {
-                let (line, column) = place.split_once(", Column: ")?;
+        let located = ErrorText::SyntaxPlace
+            .parts(&message)
+            .and_then(|[message, line, column]| {
                 let place = TextSpan {
                     line: line.parse().ok()?,
                     column: column.parse().ok()?,
@@ -299,12 +297,16 @@ impl<'a> Input<'a> {
             Some((message, place)) => (message, Some(place)),
             None => (message, self.place()),
         };
-        let message = match message.split_once(", found: ") {
+        let message = match ErrorText::SyntaxFound.split_once(&message) {
             Some((wanted, "EOF")) => format!("{wanted}, but the text ends"),
             Some((wanted, found)) => format!("{wanted}, but found \"{found}\""),
             None => message,
         };
-        SqlError::new(lower_first(&message.replace("Expected: ", "expected "))).at(place)
+        let message = match ErrorText::SyntaxExpected.split_once(&message) {
+            Some((before, wanted)) => format!("{before}expected {wanted}"),
+            None => message,
+        };
+        SqlError::new(lower_first(&message)).at(place)
     }
 
     /// Extends a place to the whole token that starts there, if the parser hasn't moved on.
