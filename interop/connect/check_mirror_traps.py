@@ -332,7 +332,7 @@ def kills():
         check(f"{command}: each log has one seal", sum("producerEpoch: 32767" in it for it in cluster.dump(topics)), 2)
     cluster.kill()
     for turn in range(8):
-        topic, command = f"swept{turn}", [["promote", "--still", "0s"], ["failover", "--gap", "1"]][turn % 2]
+        topic, command = f"swept{turn}", [["promote", "--quiet-period", "0s"], ["failover", "--gap", "1"]][turn % 2]
         source.create(topic, partitions=20)
         source.write(topic, ["old"])
         site.link(topic, source, topic)

@@ -80,7 +80,7 @@ pub(crate) use security::{
     AclCommand, CheckOptions, PasswordOptions, QuotaCommand, RuleOptions, UserCommand, spelled,
 };
 #[cfg(feature = "products")]
-pub(crate) use server::{LegacyBehaviour, QueryPriority};
+pub(crate) use server::QueryPriority;
 pub(crate) use server::{LogFormat, ServerOptions};
 #[cfg(feature = "products")]
 pub(crate) use sql::{ResultFormat, SqlOptions, WorkerOptions};

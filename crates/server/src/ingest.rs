@@ -10,21 +10,15 @@ use crate::services::{ServiceOptions, Services};
 
 pub(crate) struct Ingest {
     origins: Vec<BrowserOrigin>,
-    rejects_whole: bool,
     connect_prefix: String,
     /// `None` if the node serves only metrics and health checks.
     requests: Option<IngestRequests>,
 }
 
 impl Ingest {
-    pub(crate) fn new(
-        origins: Vec<BrowserOrigin>,
-        rejects_whole: bool,
-        services: &ServiceOptions,
-    ) -> Self {
+    pub(crate) fn new(origins: Vec<BrowserOrigin>, services: &ServiceOptions) -> Self {
         Self {
             origins,
-            rejects_whole,
             connect_prefix: services.topic_prefix.clone(),
             requests: None,
         }
@@ -51,7 +45,6 @@ impl Ingest {
             registry: services.registry_api.clone(),
             connect_prefix: self.connect_prefix,
             metadata_changes: node.metadata_changes(),
-            rejects_whole: self.rejects_whole,
         };
         // Its callers are producers, so it has their priority.
         let thread = ServiceThread::spawn("ingest", ServicePriority::Normal, async |stop| {

@@ -30,7 +30,6 @@ pub use drill::pause_for_drill;
 pub use error::PrepareError;
 pub use mainstem_console::openapi;
 pub use mainstem_ingest::BrowserOrigin;
-pub use mainstem_psql::PsqlLegacy;
 pub use node::{NodeOptions, NodeProducts};
 pub use running::Running;
 pub use services::{Port, ServiceOptions};

@@ -15,7 +15,6 @@ use mainstem_mirror::Mirrors;
 use mainstem_monitor::alerts::AlertOptions;
 use mainstem_monitor::directory::NodeUrls;
 use mainstem_monitor::{Monitor, MonitorOptions};
-use mainstem_psql::PsqlLegacy;
 use mainstem_sql::{Files, Owners, Reports, Site, StateDisk, TopicWatch, WorkerOptions};
 
 use crate::catalog;
@@ -36,7 +35,6 @@ pub struct NodeOptions {
     pub alerts: AlertOptions,
     pub services: ServiceOptions,
     pub psql: Port,
-    pub psql_legacy: PsqlLegacy,
     pub sql: SqlOptions,
     /// True for a node with TLS and authentication. Only then may services listen beyond loopback.
     pub is_secured: bool,
@@ -47,8 +45,6 @@ pub struct NodeOptions {
     pub lake: Option<String>,
     /// The web sites that may send records.
     pub origins: Vec<BrowserOrigin>,
-    /// See [`mainstem_ingest::IngestOptions::rejects_whole`].
-    pub http_rejects_whole: bool,
     /// See [`WorkerOptions::state_memory`].
     pub state_memory: Option<u64>,
     /// Without a directory, it is one in the data directory.
@@ -69,7 +65,6 @@ pub struct NodeProducts {
     reports: Reports,
     sockets: Sockets,
     psql: Socket,
-    psql_legacy: PsqlLegacy,
     sql: SqlProcesses,
     files: Files,
     lake: Option<String>,
@@ -89,15 +84,10 @@ impl NodeProducts {
             alerts: options.alerts,
             requests: None,
             catalog: None,
-            ingest: Ingest::new(
-                options.origins,
-                options.http_rejects_whole,
-                &options.services,
-            ),
+            ingest: Ingest::new(options.origins, &options.services),
             reports: Reports::default(),
             sockets: Sockets::bind(options.services, may_be_public)?,
             psql: Socket::bind(psql::NAME, options.psql, may_be_public)?,
-            psql_legacy: options.psql_legacy,
             sql: SqlProcesses::prepare(options.sql, config).map_err(PrepareError::SqlSocket)?,
             files: shared_files::of_node(&options.files, config)?,
             lake: options.lake,
@@ -239,7 +229,7 @@ impl NodeProducts {
             warnings,
             _ingest: self.ingest.start(node, &worker.cluster, &services)?,
             _catalog: catalog::start(self.catalog, &worker, &services)?,
-            _psql: psql::start(self.psql, self.psql_legacy, &self.sql.queries, node)?,
+            _psql: psql::start(self.psql, &self.sql.queries, node)?,
             _monitoring: Some(monitoring),
             _sql_processes: Some(self.sql.supervise(node, worker)?),
             _worker: None,

@@ -5,7 +5,7 @@ use std::io;
 use mainstem_broker::RunningNode;
 use mainstem_child::Child;
 use mainstem_jobs::{ServicePriority, ServiceThread};
-use mainstem_psql::{PsqlLegacy, PsqlOptions};
+use mainstem_psql::PsqlOptions;
 
 use crate::services::{Socket, asynchronous};
 
@@ -21,7 +21,6 @@ pub(crate) fn url(socket: &Socket, node: &RunningNode) -> Option<(&'static str, 
 
 pub(crate) fn start(
     socket: Socket,
-    legacy: PsqlLegacy,
     queries: &Child,
     node: &RunningNode,
 ) -> io::Result<Option<ServiceThread>> {
@@ -32,7 +31,6 @@ pub(crate) fn start(
         queries: queries.clone(),
         metadata_changes: node.metadata_changes(),
         gate: node.gate.clone(),
-        legacy,
     };
     let thread = ServiceThread::spawn(NAME, ServicePriority::Normal, async move |stop| {
         tokio::select! {

@@ -35,7 +35,7 @@ pub fn run(options: &Options) -> Result<()> {
 fn demo(options: &Options, bootstrap: Option<&str>) -> Result<()> {
     let mut command = Command::new(binary(options.profile)?);
     command.args(["demo", "--headless", "--keep"]);
-    command.args(["--seconds", &options.seconds.to_string()]);
+    command.args(["--duration", &options.seconds.to_string()]);
     command.args(["--rate", &options.rate.to_string()]);
     if let Some(bootstrap) = bootstrap {
         command.args(["--bootstrap", bootstrap]);

@@ -74,7 +74,3 @@ pub fn extras(connector: &Connector) -> Extras {
 #[cfg(doctest)]
 #[doc = include_str!("../../../../docs/connectors/write-a-connector.md")]
 struct Tutorial;
-
-#[cfg(doctest)]
-#[doc = include_str!("../releases/3.md")]
-struct Release3;

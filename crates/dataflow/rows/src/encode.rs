@@ -16,21 +16,6 @@ use crate::shape::{elements, map_parts};
 /// RFC 3339 in UTC.
 const TIMESTAMP: &str = "%Y-%m-%dT%H:%M:%S%.fZ";
 
-/// A batch with this key in its metadata has its arrays and rows written as text, such as `{a: 1}`.
-pub const NESTED_AS_TEXT: &str = "mainstem.nested_as_text";
-
-/// Text that refuses to grow beyond the limit of a row.
-struct Bounded(String);
-
-impl std::fmt::Write for Bounded {
-    fn write_str(&mut self, text: &str) -> std::fmt::Result {
-        self.0.push_str(text);
-        (self.0.len() <= ROW_BYTES_MAX)
-            .then_some(())
-            .ok_or(std::fmt::Error)
-    }
-}
-
 struct Column<'a> {
     /// As in a JSON object: `"name":`.
     name: String,
@@ -42,8 +27,6 @@ struct Column<'a> {
     lists: Option<&'a ListArray>,
     /// The elements of an ARRAY, the keys and values of a MAP, or the fields of a ROW.
     parts: Vec<Self>,
-    /// See [`NESTED_AS_TEXT`].
-    as_text: bool,
 }
 
 /// The values of types that have a faster writer than Arrow's formatter. It gives the same bytes.
@@ -68,10 +51,7 @@ pub struct Cells<'a> {
 impl<'a> Cells<'a> {
     pub fn new(batch: &'a RecordBatch) -> Result<Self, ArrowError> {
         let columns = batch.schema_ref().fields().iter().zip(batch.columns());
-        let as_text = batch.schema_ref().metadata().contains_key(NESTED_AS_TEXT);
-        let columns = columns.map(|(field, values)| {
-            Column::new(field.name(), values).map(|it| Column { as_text, ..it })
-        });
+        let columns = columns.map(|(field, values)| Column::new(field.name(), values));
         Ok(Self {
             columns: columns.collect::<Result<_, ArrowError>>()?,
         })
@@ -175,7 +155,6 @@ impl<'a> Column<'a> {
             typed: Typed::of(values),
             lists,
             parts,
-            as_text: false,
         })
     }
 
@@ -188,11 +167,6 @@ impl<'a> Column<'a> {
         if self.parts.is_empty() || self.is_null(row) {
             return self.formatter.value(row).try_to_string();
         }
-        if self.as_text {
-            let mut out = Bounded(String::new());
-            let written = self.formatter.value(row).write(&mut out);
-            return check_length(&out.0).and(written).map(|()| out.0);
-        }
         let mut json = String::new();
         self.write_nested(row, &mut json)?;
         Ok(json)
@@ -200,10 +174,6 @@ impl<'a> Column<'a> {
 
     #[inline(never)]
     fn write_nested(&self, row: usize, out: &mut String) -> Result<(), ArrowError> {
-        if self.as_text {
-            text(&self.text(row)?, out);
-            return check_length(out);
-        }
         let (start, is_array) = (out.len(), self.lists.is_some() && self.parts.len() == 1);
         out.push(if is_array { '[' } else { '{' });
         for at in self

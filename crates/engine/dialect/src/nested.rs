@@ -11,7 +11,6 @@ mod unnest;
 
 pub use access::field_of_row;
 pub(crate) use access::{Accessor, correct_cast};
-pub use built::reads_nested;
 pub(crate) use lists::parsed;
 pub use literal::array_elements;
 pub(crate) use operation::functions;

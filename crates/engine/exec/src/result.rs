@@ -6,13 +6,9 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::{Result, exec_err};
 use datafusion::execution::SendableRecordBatchStream;
-use datafusion::physical_plan::stream::{
-    RecordBatchReceiverStreamBuilder, RecordBatchStreamAdapter,
-};
-use futures::TryStreamExt;
+use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
 use mainstem_dialect::memory;
 use mainstem_jobs::background;
-use mainstem_rows::encode::NESTED_AS_TEXT;
 use mainstem_views::broken::Broken;
 
 use crate::limits::BATCHES_AHEAD;
@@ -31,8 +27,6 @@ pub struct Rows {
     pub is_endless: bool,
     /// The doubts that [`Self::new_warnings`] has returned.
     pub told: usize,
-    /// True for a finite query over topics without nested columns.
-    pub has_flat_input: bool,
     /// True if a query has read all of its views at commit points, and doesn't warn about those.
     pub has_snapshot: bool,
 }
@@ -46,25 +40,8 @@ impl Rows {
             warnings: Vec::new(),
             is_endless: false,
             told: 0,
-            has_flat_input: false,
             has_snapshot: false,
         }
-    }
-
-    /// For the outputs of release 0.2: `Cells` then writes arrays and rows as text, unless the query reads nested data.
-    #[must_use]
-    pub fn in_default_format(mut self) -> Self {
-        if self.has_flat_input {
-            let schema = self.batches.schema();
-            let marked = self.batches.map_ok(|mut batch| {
-                batch
-                    .schema_metadata_mut()
-                    .insert(NESTED_AS_TEXT.into(), String::new());
-                batch
-            });
-            self.batches = Box::pin(RecordBatchStreamAdapter::new(schema, marked));
-        }
-        self
     }
 
     /// The warnings of an endless query since the last call. Other queries have none before their end.

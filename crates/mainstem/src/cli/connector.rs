@@ -49,10 +49,8 @@ pub(crate) enum ConnectorCommand {
         replace: bool,
     },
     /// Check a configuration without running it.
-    #[command(alias = "validate")]
     Check(ConnectorConfig),
     /// Show the tasks of a connector, and their problems. Fails if a task has failed.
-    #[command(alias = "describe")]
     Status {
         #[command(flatten)]
         connector: Named,

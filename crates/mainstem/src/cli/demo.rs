@@ -19,7 +19,7 @@ pub(crate) struct DemoOptions {
     #[arg(long, value_name = "NAME", value_parser = super::pipeline::template(|template| ![Template::STARTER, Template::DATABASE_REPORT, Template::SEMANTIC_SEARCH].contains(template)))]
     pub(crate) template: Option<Template>,
     /// How long events are sent.
-    #[arg(long = "duration", alias = "seconds", value_name = "TIME", default_value = "20s", value_parser = mainstem_terminal::spelling::seconds)]
+    #[arg(long = "duration", value_name = "TIME", default_value = "20s", value_parser = mainstem_terminal::spelling::seconds)]
     pub(crate) seconds: u64,
     /// Events per second. It doesn't apply to clicks.
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]

@@ -66,7 +66,6 @@ fn other_spellings_mean_the_same() {
         format!("{:?}", cli.unwrap().command)
     };
     for (ours, other) in [
-        ("verify --duration 2m", "verify --seconds 120"),
         ("consume t --layout %s", "consume t --format %s"),
         ("consume t --until-end --show-null", "consume t -eZ"),
         (

@@ -46,7 +46,7 @@ pub(crate) enum MirrorCommand {
         #[command(flatten)]
         chosen: ChosenTopics,
         /// How long the source must get no record. Choose more than the pauses of your slowest producer.
-        #[arg(long = "quiet-period", visible_alias = "still", value_name = "TIME", default_value = "2s", value_parser = when::duration)]
+        #[arg(long = "quiet-period", value_name = "TIME", default_value = "2s", value_parser = when::duration)]
         still: Duration,
         /// Give up after this time. The topics then stay mirrors.
         #[arg(long, value_name = "TIME", default_value = "1m", value_parser = when::duration)]

@@ -157,8 +157,6 @@ fn meaning(arg: &Arg) -> String {
         let defaults = arg.get_default_values().iter();
         parts.extend(defaults.map(|it| format!("Default: `{}`.", it.display())));
     }
-    let aliases = arg.get_visible_aliases().unwrap_or_default();
-    parts.extend(aliases.iter().map(|it| format!("Alias: `--{it}`.")));
     let variable = arg.get_env();
     parts.extend(variable.map(|it| format!("Variable: `{}`.", it.display())));
     parts.join(" ")

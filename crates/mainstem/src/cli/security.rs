@@ -85,7 +85,6 @@ pub(crate) enum AclCommand {
         rule: RuleOptions,
     },
     /// Delete all ACLs of a user, or those for some operations and one resource.
-    #[command(alias = "remove")]
     Delete {
         /// A user's name, a principal such as User:CN=billing, or * for everybody.
         #[arg(value_parser = principal, add = ArgValueCandidates::new(complete::users))]
@@ -163,7 +162,6 @@ pub(crate) enum QuotaCommand {
     /// List all quotas.
     List,
     /// Delete quotas.
-    #[command(alias = "remove")]
     Delete {
         /// user:NAME, client-id:NAME, both with a comma, or ip:ADDRESS. Without a name, the default for all.
         who: String,

@@ -93,15 +93,6 @@ pub(crate) struct ServerOptions {
         default_value = "low"
     )]
     pub(crate) query_priority: QueryPriority,
-    /// Keep these behaviours of release 0.3, for clients that rely on them. Give every node the same list. See docs/upgrades.md.
-    #[cfg(feature = "products")]
-    #[arg(
-        long,
-        value_name = "NAME,…",
-        env = "MAINSTEM_LEGACY",
-        value_delimiter = ','
-    )]
-    pub(crate) legacy: Vec<LegacyBehaviour>,
     #[cfg(feature = "products")]
     #[command(flatten)]
     pub(crate) flink: super::flink::FlinkFlags,
@@ -146,27 +137,4 @@ pub(crate) enum QueryPriority {
     Idle,
     Low,
     Normal,
-}
-
-#[cfg(feature = "products")]
-impl ServerOptions {
-    /// The value of `--legacy`, or `None` if it is empty.
-    pub(crate) fn legacy_list(&self) -> Option<String> {
-        let values = self.legacy.iter().filter_map(ValueEnum::to_possible_value);
-        let shown = values.filter(|it| !it.is_hide_set());
-        let names = Vec::from_iter(shown.map(|it| it.get_name().to_owned()));
-        (!names.is_empty()).then(|| names.join(","))
-    }
-}
-
-#[cfg(feature = "products")]
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum LegacyBehaviour {
-    HttpErrors,
-    TimeZone,
-    Transactions,
-    Sqlstate,
-    // An empty value is the usual way to turn a variable off.
-    #[value(name = "", hide = true)]
-    Nothing,
 }

@@ -10,7 +10,7 @@ use clap::Args;
   mainstem verify --bootstrap 127.0.0.1:9092 --json")]
 pub(crate) struct VerifyOptions {
     /// How long records are sent.
-    #[arg(long = "duration", alias = "seconds", value_name = "TIME", default_value = "20s", value_parser = mainstem_terminal::spelling::seconds)]
+    #[arg(long = "duration", value_name = "TIME", default_value = "20s", value_parser = mainstem_terminal::spelling::seconds)]
     pub(crate) seconds: u64,
     /// Records per second, without the copies that read-process-write loops make.
     #[arg(long, value_name = "N", default_value_t = 2_000, value_parser = clap::value_parser!(u32).range(8..=20_000))]

@@ -3,13 +3,12 @@
 use mainstem_broker::NodeConfig;
 use mainstem_monitor::alerts::AlertOptions;
 use mainstem_server::{
-    FileOptions, NodeOptions, NodeProducts, Port, PrepareError, PsqlLegacy, ServiceOptions,
-    SqlOptions,
+    FileOptions, NodeOptions, NodeProducts, Port, PrepareError, ServiceOptions, SqlOptions,
 };
 
 use super::sql_process::SqlProcess;
 use crate::address::{Listen, is_local};
-use crate::cli::{self, AlertSources, LegacyBehaviour, ServerOptions};
+use crate::cli::{self, AlertSources, ServerOptions};
 use crate::failure::Failure;
 
 /// `is_secured` is true for a node with TLS and authentication.
@@ -21,16 +20,10 @@ pub(super) fn of_node(
     let listeners = config.listeners().unwrap_or_default();
     let is_private = listeners.iter().all(|it| is_local(&it.host, it.port));
     let settings = [&options.config, &options.flink.flink_client];
-    let keeps = |behaviour| options.legacy.contains(&behaviour);
     let options = NodeOptions {
         alerts: read_alerts(&options.alerts)?,
         services: services(&options.services, is_private),
         psql: port(options.psql),
-        psql_legacy: PsqlLegacy {
-            time_zone: keeps(LegacyBehaviour::TimeZone),
-            transactions: keeps(LegacyBehaviour::Transactions),
-            sqlstate: keeps(LegacyBehaviour::Sqlstate),
-        },
         sql: SqlOptions {
             arguments: SqlProcess::arguments(options),
             runs_jobs: !options.no_sql_jobs,
@@ -45,7 +38,6 @@ pub(super) fn of_node(
         },
         lake: options.lake.clone(),
         origins: options.allow_origin.clone(),
-        http_rejects_whole: keeps(LegacyBehaviour::HttpErrors),
         state_memory: options.state.state_memory,
         state_disk: options.state.disk(),
         commit_interval: options.state.commit_interval,

@@ -63,6 +63,13 @@ pub(crate) fn wrong_usage(error: &clap::Error) -> ExitCode {
 }
 
 fn expand_and_serve(options: &mut ServerOptions) -> Result<(), Failure> {
+    // This variable decided which times get stored, so ignoring it would change data unnoticed.
+    if std::env::var_os("MAINSTEM_LEGACY").is_some_and(|list| !list.is_empty()) {
+        return Err(Failure::usage(
+            "MAINSTEM_LEGACY was removed in 0.6",
+            "adapt your clients as the upgrade steps in CHANGELOG.md say, then unset it",
+        ));
+    }
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
@@ -131,7 +138,6 @@ fn serve(
     #[cfg(feature = "products")]
     let apis = banner::Apis {
         urls: products.urls.clone(),
-        legacy: options.legacy_list(),
         warnings: products.warnings.clone(),
     };
     #[cfg(not(feature = "products"))]

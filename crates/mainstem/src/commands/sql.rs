@@ -270,9 +270,6 @@ async fn print_rows(
     mut rows: Rows,
     text: &str,
 ) -> Result<Vec<String>, Failure> {
-    if global.file_format.is_none() {
-        rows = rows.in_default_format();
-    }
     let mut printer = Printer::new(global, &rows.batches.schema());
     while let Some(batch) = rows.batches.next().await {
         printer.batch(&batch.map_err(|error| failure(&session.explain(&error), text))?)?;

@@ -17,7 +17,7 @@ fn the_demo_reconciles_and_cleans_up() {
 #[test]
 #[ignore = "slow: `cargo tests` runs all tests"]
 fn everything_counts_once_while_everything_is_killed() {
-    let out = check(&["--chaos", "--seconds", "6"]);
+    let out = check(&["--chaos", "--duration", "6"]);
     assert!(out.contains("the node was killed"), "{out}");
     assert!(out.contains("the worker was killed"), "{out}");
     let rows = |line: &str| -> Option<[u64; 3]> {
@@ -36,7 +36,7 @@ fn everything_counts_once_while_everything_is_killed() {
 #[test]
 #[ignore = "slow: `cargo tests` runs all tests"]
 fn everything_counts_once_while_nodes_of_a_cluster_die() {
-    let out = check(&["--nodes", "3", "--chaos", "--seconds", "6"]);
+    let out = check(&["--nodes", "3", "--chaos", "--duration", "6"]);
     assert!(out.contains("node 1 up · node 2 up · node 3 up"), "{out}");
     assert!(out.contains("a node was killed"), "{out}");
 }
@@ -50,7 +50,7 @@ fn the_demo_writes_its_own_files_if_the_node_must_not() {
     server.arg("--files").arg(dir.path().join("elsewhere"));
     let mut node = Node::spawn(server);
     node.listen();
-    check(&["--seconds", "2", "--bootstrap", &node.address]);
+    check(&["--duration", "2", "--bootstrap", &node.address]);
 }
 
 fn check(arguments: &[&str]) -> String {
@@ -58,7 +58,7 @@ fn check(arguments: &[&str]) -> String {
     let mut command = Command::new(BINARY);
     command.args(["demo", "--headless", "--rate", "500"]);
     match arguments {
-        [] => command.args(["--seconds", "2"]),
+        [] => command.args(["--duration", "2"]),
         _ => command.args(arguments),
     };
     command.env("TMPDIR", dir.path());

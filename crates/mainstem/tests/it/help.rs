@@ -123,7 +123,6 @@ fn help_lists_only_the_options_that_a_command_uses() {
         "--commit-interval",
         "--no-sql-jobs",
         "--query-priority",
-        "--legacy",
         "--flink",
         "--flink-manager",
         "--flink-client",

@@ -110,7 +110,7 @@ fn views_and_sinks_go_on_after_a_promotion_and_the_way_leads_back() {
     );
     succeeded(produce(&a, "orders", &[3]));
     assert_eq!(
-        b.must("mirror promote old --still 100ms").out,
+        b.must("mirror promote old --quiet-period 100ms").out,
         "orders\t0\t3\t4\t\n"
     );
     assert!(
@@ -132,7 +132,7 @@ fn views_and_sinks_go_on_after_a_promotion_and_the_way_leads_back() {
     ));
     refused(&produce(&a, "orders", &[9]), "read-only mirror");
     b.must("mirror delete old");
-    a.must("mirror promote back --still 100ms");
+    a.must("mirror promote back --quiet-period 100ms");
     b.must(&format!("mirror reverse old --from {} --yes", a.address));
     a.must("mirror delete back");
     succeeded(produce(&a, "orders", &[5]));
@@ -261,7 +261,7 @@ fn a_sink_that_returns_after_a_restart_of_its_node_writes_no_row_twice() {
     let a = restart(a, dir.path());
     b.must(&format!("mirror create old --from {}", a.address));
     reaches(&b, "old", "orders", "current");
-    b.must("mirror promote old --still 100ms");
+    b.must("mirror promote old --quiet-period 100ms");
     sql(&b, &sink);
     succeeded(produce(&b, "orders", &[2]));
     until("the sink", || stored() == "1,2");
@@ -272,7 +272,7 @@ fn a_sink_that_returns_after_a_restart_of_its_node_writes_no_row_twice() {
         b.address
     ));
     b.must("mirror delete old");
-    a.must("mirror promote back --still 100ms");
+    a.must("mirror promote back --quiet-period 100ms");
     sql(&a, "RESUME live");
     succeeded(produce(&a, "orders", &[3]));
     until("the sink", || stored().ends_with('3'));
@@ -291,7 +291,7 @@ fn a_sink_that_starts_again_on_the_old_site_leaves_the_position_alone() {
         until("the sink", || stored() == "1");
         b.must(&format!("mirror create old --from {}", a.address));
         reaches(&b, "old", "orders", "current");
-        b.must("mirror promote old --still 100ms");
+        b.must("mirror promote old --quiet-period 100ms");
         sql(&b, &sink);
         succeeded(produce(&b, "orders", &[2]));
         until("the sink", || stored() == "1,2");
@@ -341,11 +341,11 @@ fn a_promotion_waits_for_a_group_that_would_read_records_again() {
     b.must("consume orders --group readers --max 1");
     a.must("group reset readers --topic orders --to-offset 3 --yes");
     refused(
-        &b.run("mirror promote old --still 100ms --within 5s"),
+        &b.run("mirror promote old --quiet-period 100ms --within 5s"),
         "would read records again",
     );
     b.must("group delete readers --yes");
-    b.must("mirror promote old --still 100ms");
+    b.must("mirror promote old --quiet-period 100ms");
     assert!(
         b.must("group describe readers --json")
             .out
@@ -410,10 +410,10 @@ fn schemas_keep_their_ids_and_a_taken_one_pauses_the_link() {
         b.address,
         b.url("registry").unwrap()
     );
-    b.must("mirror promote old --still 100ms");
+    b.must("mirror promote old --quiet-period 100ms");
     a.must(&back);
     b.must("mirror delete old");
-    a.must("mirror promote old --still 100ms");
+    a.must("mirror promote old --quiet-period 100ms");
     b.must(&format!(
         "mirror reverse old --from {} --from-registry {} --yes",
         a.address,

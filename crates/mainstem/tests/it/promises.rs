@@ -8,7 +8,6 @@ mod names;
 mod program;
 mod reconcile;
 mod results;
-mod transcripts;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -17,16 +16,12 @@ use tempfile::TempDir;
 
 use crate::node::{BINARY, Done, Node, run};
 
-/// The files of each release, with their CRC-32C. A release is frozen, so rows are only added.
+/// The files of each release, with their CRC-32C. An archive never changes, and is never removed.
 const FROZEN: &[(&str, u32)] = &[
     ("1/log.zip", 4256104708),
-    ("1/program.txt", 3754738116),
-    ("1/transcripts.zip", 3432059435),
     ("2/jobs.zip", 408769523),
     ("2/log.zip", 258148761),
-    ("2/program.txt", 3040464832),
     ("2/security.zip", 3141893983),
-    ("2/transcripts.zip", 674368474),
     ("3/cluster.zip", 2127409812),
     ("3/disk.zip", 1599888486),
     ("3/groups.zip", 2768220500),
@@ -34,9 +29,7 @@ const FROZEN: &[(&str, u32)] = &[
     ("3/journal.zip", 1523572364),
     ("3/lake.zip", 853530606),
     ("3/log.zip", 1717789023),
-    ("3/program.txt", 1407744932),
     ("3/security.zip", 2623542134),
-    ("3/transcripts.zip", 989081064),
     ("3/views.zip", 1286032079),
     ("4/bucket.zip", 966862664),
     ("4/cluster.zip", 3832843488),
@@ -47,9 +40,7 @@ const FROZEN: &[(&str, u32)] = &[
     ("4/lake.zip", 295507739),
     ("4/log.zip", 438874669),
     ("4/mirror.zip", 2210400968),
-    ("4/program.txt", 2849449554),
     ("4/security.zip", 3673333008),
-    ("4/transcripts.zip", 1839586373),
     ("4/types.zip", 190789359),
     ("4/views.zip", 3636758794),
     ("5/bucket.zip", 3189937526),
@@ -67,7 +58,6 @@ const FROZEN: &[(&str, u32)] = &[
     ("5/security.zip", 2740115734),
     ("5/standby.zip", 3569809703),
     ("5/tables.zip", 3351249581),
-    ("5/transcripts.zip", 3046837290),
     ("5/types.zip", 2095402286),
     ("5/views.zip", 3098942877),
 ];
@@ -76,14 +66,14 @@ fn releases() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases")
 }
 
-/// The files of the releases up to that of the tested binary.
-fn promised() -> impl DoubleEndedIterator<Item = &'static str> {
+/// The archives of the releases up to that of the tested binary.
+fn archives() -> impl Iterator<Item = &'static str> {
     let banner = Shell::new().run("mainstem --version", "").out;
     let number = |text: Option<&str>| text.unwrap().parse::<u32>().unwrap();
     // The first three releases all print 0.1.0.
     let newest = number(banner.split('.').nth(1)).max(3);
     let files = FROZEN.iter().map(|(name, _)| *name);
-    files.filter(move |name| number(name.split('/').next()) <= newest)
+    files.filter(move |name| name.ends_with(".zip") && number(name.split('/').next()) <= newest)
 }
 
 /// A working directory, in which shell lines find `mainstem` and the node that runs there.
@@ -168,12 +158,12 @@ impl Shell {
 fn releases_are_frozen() {
     let mut found = Vec::new();
     let entries = |path: PathBuf| path.read_dir().unwrap().map(|it| it.unwrap().path());
-    let is_release = |path: &PathBuf| path.join("program.txt").exists();
+    let is_release = |path: &PathBuf| path.join("log.zip").exists();
     for file in entries(releases()).filter(is_release).flat_map(entries) {
         let name = file.strip_prefix(releases()).unwrap().display().to_string();
         found.push((name, crc32c::crc32c(&std::fs::read(file).unwrap())));
     }
     found.sort();
     let found: Vec<_> = found.iter().map(|(name, sum)| (&**name, *sum)).collect();
-    assert_eq!(found, FROZEN, "only a new release may add rows");
+    assert_eq!(found, FROZEN, "what a release has recorded must not change");
 }

@@ -150,6 +150,37 @@ fn each_request_gets_its_responses() {
 }
 
 #[test]
+fn the_removed_legacy_setting_is_an_error() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let check = |client: &mut Client, expected: &str| {
+        assert_eq!(client.responses(b'Z'), expected);
+        for words in ["removed in 0.6", "upgrade steps in CHANGELOG.md"] {
+            assert!(client.error.contains(words), "{}", client.error);
+        }
+    };
+    for parameter in [
+        "options\0-c mainstem.legacy=time-zone",
+        "options\0--mainstem.legacy=",
+        "Mainstem.Legacy\0sqlstate",
+    ] {
+        let login = format!("\0\x03\0\0user\0ann\0{parameter}\0\0");
+        check(
+            &mut Client::open(&node, login.as_bytes()),
+            "R E22023 closed",
+        );
+    }
+    for query in [
+        "SET mainstem.legacy = 'time-zone'\0",
+        "SELECT set_config('mainstem.legacy', 'time-zone', false)\0",
+    ] {
+        let mut client = Client::log_in(&node);
+        client.send(b"Q", query.as_bytes());
+        check(&mut client, "E22023 ZI");
+    }
+}
+
+#[test]
 fn eight_cursors_can_be_open() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());

@@ -177,7 +177,7 @@ fn credentials_in_the_environment_stay_away_from_own_nodes() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
     for line in [
-        &["verify", "--seconds", "1"][..],
+        &["verify", "--duration", "1"][..],
         &["storage", "random-uuid"],
     ] {
         let mut command = node.command(line);

@@ -215,14 +215,24 @@ fn a_json_log_contains_only_json() {
 }
 
 #[test]
-fn the_banner_shows_the_legacy_behaviours() {
-    for (list, shown) in [
-        ("sqlstate,time-zone", Some("sqlstate,time-zone")),
-        ("", None),
-    ] {
-        let dir = tempfile::tempdir().unwrap();
+fn the_removed_legacy_setting_stops_a_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = |flags: &[&str], variable: &str| {
         let mut command = Node::server(dir.path(), "127.0.0.1:0");
-        command.env("MAINSTEM_LEGACY", list);
-        assert_eq!(Node::spawn(command).url("legacy"), shown);
+        command.args(flags).env("MAINSTEM_LEGACY", variable);
+        command
+    };
+    for (flags, variable) in [
+        (&["--legacy", "time-zone"][..], ""),
+        (&["--legacy=sqlstate"], ""),
+        (&[], "time-zone"),
+    ] {
+        let done = run(server(flags, variable), "");
+        assert_eq!(done.code, Some(2), "{done:?}");
+        for words in ["removed in 0.6", "upgrade steps in CHANGELOG.md"] {
+            assert!(done.err.contains(words), "{done:?}");
+        }
     }
+    // An empty value is the usual way to turn a variable off.
+    Node::spawn(server(&[], ""));
 }

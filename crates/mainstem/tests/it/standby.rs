@@ -93,7 +93,7 @@ fn check_resync(mut nodes: Vec<Node>, dir: &Path) {
         nodes.remove(at).terminate();
     }
     let a = &nodes[0];
-    a.must("mirror promote back --still 100ms");
+    a.must("mirror promote back --quiet-period 100ms");
     b.must(&format!("mirror reverse old --from {} --yes", a.address));
     succeeded(produce(a, "orders", &[4]));
     for site in [a, &b] {
@@ -138,7 +138,7 @@ fn a_revocation_follows_after_each_turn_of_the_sites() {
         ((&a, &b), ("old", "back"), "ann", [false, true, true]),
         ((&b, &a), ("back", "old"), "bob", [false, false, true]),
     ] {
-        new.must(&format!("mirror promote {link} --still 100ms"));
+        new.must(&format!("mirror promote {link} --quiet-period 100ms"));
         old.must(&format!(
             "mirror reverse {next} --from {} --yes",
             new.address
@@ -159,7 +159,7 @@ fn a_split_shows_although_only_the_bucket_has_the_records() {
     );
     succeeded(produce(&a, "orders", &[1]));
     b.must(&format!("mirror create old --from {}", a.address));
-    b.must("mirror promote old --still 100ms");
+    b.must("mirror promote old --quiet-period 100ms");
     // B has a batch that starts at A's end.
     for (site, n) in [(&a, 2), (&a, 3), (&b, 4), (&b, 5)] {
         succeeded(produce(site, "orders", &[n]));
@@ -287,7 +287,7 @@ fn a_drill_moves_the_jobs_to_the_standby_and_back() {
         old.must(&format!(
             "mirror reverse {next} --from {from} --standby --yes"
         ));
-        new.must(&format!("mirror promote {link} --still 100ms"));
+        new.must(&format!("mirror promote {link} --quiet-period 100ms"));
         new.must(&format!("mirror delete {link}"));
         succeeded(produce(new, "orders", &[n]));
         await_total(new, total);

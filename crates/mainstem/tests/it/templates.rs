@@ -47,7 +47,7 @@ fn each_service_handles_each_event_once_despite_copies() {
     let dir = tempfile::tempdir().unwrap();
     let out = check(
         dir.path(),
-        "demo --template microservice-fanout --seconds 2 --rate 200",
+        "demo --template microservice-fanout --duration 2 --rate 200",
         0,
     )
     .out;

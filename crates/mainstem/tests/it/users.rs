@@ -168,8 +168,8 @@ fn the_first_acl_on_an_open_topic_warns() {
     assert!(warns("acl allow alice read orders"));
     assert!(!reads());
     assert!(!warns("acl allow carol read orders"));
-    assert!(!warns("acl remove carol --yes"));
-    assert!(warns("acl remove alice --yes"));
+    assert!(!warns("acl delete carol --yes"));
+    assert!(warns("acl delete alice --yes"));
     assert!(reads());
 }
 
@@ -198,7 +198,7 @@ fn quotas_are_set_listed_and_removed() {
         "ip:10.0.0.5\tconnection_creation_rate\t50",
     ];
     assert_eq!(node.must("quota list").lines(), listed);
-    node.must("quota remove user:CN=a,O=b,client-id");
+    node.must("quota delete user:CN=a,O=b,client-id");
     assert_eq!(node.must("quota list").lines(), listed[2..]);
     fails(
         node.command(&["quota", "set", "user", "producer_byte_rate=0"]),
@@ -206,7 +206,7 @@ fn quotas_are_set_listed_and_removed() {
         &["42]"],
     );
     fails(
-        node.command(&["quota", "remove", "alice"]),
+        node.command(&["quota", "delete", "alice"]),
         2,
         &["user:NAME"],
     );

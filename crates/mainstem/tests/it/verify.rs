@@ -20,7 +20,7 @@ fn a_cluster_passes_every_check_while_a_node_dies() {
 fn check(nodes: &str) {
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new(BINARY);
-    command.args(["verify", "--chaos", "--seconds", "5", "--json"]);
+    command.args(["verify", "--chaos", "--duration", "5", "--json"]);
     command.args(["--nodes", nodes]);
     command.env("TMPDIR", dir.path());
     // A node that inherited one of these would refuse to start.

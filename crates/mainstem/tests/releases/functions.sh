@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Shell functions for the calls of all releases.
+# Shell functions for the program, and for the steps of the archives.
 
 # http METHOD URL [BODY]: prints the body, then the status.
 http() {

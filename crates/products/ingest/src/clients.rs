@@ -26,8 +26,6 @@ pub struct IngestOptions {
     pub connect_prefix: String,
     /// Changes whenever a topic may have changed.
     pub metadata_changes: watch::Receiver<()>,
-    /// As in release 0.3, a bad record fails its whole request, and a record that the broker rejects fails its whole batch.
-    pub rejects_whole: bool,
 }
 
 struct Described {
@@ -59,7 +57,7 @@ impl Clients {
         let login = options.cluster.working_for(rights, grants(options.node_id));
         let cluster = SharedConnections::new(login).connect().await?;
         Ok(Rc::new(Self {
-            batcher: Rc::new(Batcher::new(&cluster, options.rejects_whole)),
+            batcher: Rc::new(Batcher::new(&cluster)),
             cluster: Rc::new(cluster),
             options,
             rights: rights.clone(),

@@ -6,7 +6,7 @@
 //! Invariants:
 //! - Records are produced in the caller's name, so the broker applies ACLs, quotas and contracts.
 //! - Nothing is produced before the whole body has been read.
-//! - A bad record costs only itself, unless its request has an idempotency key, or the node has [`IngestOptions::rejects_whole`].
+//! - A bad record costs only itself, unless its request has an idempotency key.
 
 mod call;
 mod clients;

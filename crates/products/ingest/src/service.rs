@@ -77,7 +77,7 @@ impl Service {
         }
         // A request without a sound record creates no topic.
         if let Some(refusal) = records.rejections.first()
-            && (records.rejections.count == records.count() || self.options.rejects_whole)
+            && records.rejections.count == records.count()
         {
             return Err(refusal.clone());
         }
@@ -89,7 +89,7 @@ impl Service {
         let rejections = std::mem::take(&mut records.rejections);
         // A receipt stands for the whole request, so that a corrected one can use the same key.
         if let Some(refusal) = rejections.first()
-            && (runs.is_empty() || call.idempotency_key.is_some() || self.options.rejects_whole)
+            && (runs.is_empty() || call.idempotency_key.is_some())
         {
             return Err(refusal.clone());
         }

@@ -16,7 +16,6 @@ use pgwire::messages::response::{EmptyQueryResponse, ReadyForQuery, TransactionS
 use pgwire::messages::startup::{BackendKeyData, ParameterStatus, SecretKey};
 
 use crate::error::{PsqlError, Result};
-use crate::legacy;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::options::SessionOptions;
 use crate::output::Output;
@@ -162,9 +161,7 @@ impl<'a> Connection<'a> {
             return Err(error);
         }
         self.copying = None;
-        if let Some(transaction) = &mut self.transaction
-            && !self.settings.legacy.transactions
-        {
+        if let Some(transaction) = &mut self.transaction {
             transaction.has_failed |= !matches!(error, PsqlError::NotUndone);
         }
         if matches!(error, PsqlError::Cancelled | PsqlError::Timeout) {
@@ -174,11 +171,7 @@ impl<'a> Connection<'a> {
             self.session.lease = lease;
         }
         let error = self.with_effects(error);
-        let code = match self.settings.legacy.sqlstate {
-            true => legacy::code(&error),
-            false => error.code(),
-        };
-        self.output.error(&error, code, &self.source)?;
+        self.output.error(&error, &self.source)?;
         self.output.flush().await
     }
 

@@ -108,7 +108,7 @@ pub(crate) enum PsqlError {
     #[error("{name} can't be \"{value}\"")]
     Setting { name: String, value: String },
     #[error(
-        "mainstem.legacy is a connection option that lists any of time-zone, transactions and sqlstate: connect with options='-c mainstem.legacy=time-zone,sqlstate'"
+        "mainstem.legacy was removed in 0.6: leave it out, and set TimeZone to UTC if times without a zone are in UTC. See the upgrade steps in CHANGELOG.md"
     )]
     Legacy,
     #[error(transparent)]

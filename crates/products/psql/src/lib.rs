@@ -10,7 +10,6 @@ mod connection;
 mod copy;
 mod cursor;
 mod error;
-mod legacy;
 mod limits;
 mod lookup;
 mod names;
@@ -31,7 +30,6 @@ mod values;
 mod words;
 mod zone;
 
-pub use legacy::PsqlLegacy;
 pub use options::PsqlOptions;
 pub use server::serve;
 pub use sessions::PsqlSessions;

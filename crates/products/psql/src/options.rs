@@ -9,16 +9,12 @@ use mainstem_sql::{Files, Session};
 use mainstem_web::HttpAuthenticator;
 use tokio::sync::watch;
 
-use crate::PsqlLegacy;
-
 pub struct PsqlOptions {
     /// The process that runs [`crate::PsqlSessions`].
     pub queries: Child,
     /// Gets a value after each change of a right.
     pub metadata_changes: watch::Receiver<()>,
     pub gate: HttpAuthenticator,
-    /// For connections that don't choose their own.
-    pub legacy: PsqlLegacy,
 }
 
 pub(crate) struct SessionOptions {

@@ -102,8 +102,8 @@ impl Output {
         reports.try_for_each(|it| self.send(&NoticeResponse::new(it)))
     }
 
-    pub(crate) fn error(&mut self, error: &PsqlError, code: &str, source: &Source) -> Result<()> {
-        let mut fields = report("ERROR", code, &error.to_string());
+    pub(crate) fn error(&mut self, error: &PsqlError, source: &Source) -> Result<()> {
+        let mut fields = report("ERROR", error.code(), &error.to_string());
         match error {
             PsqlError::Sql(error) | PsqlError::Syntax(error) => {
                 fields.extend(error.hint.as_deref().map(|hint| (b'H', printable(hint))));

@@ -75,13 +75,7 @@ impl Server {
         }
         let (mut input, mut output) = halves(stream);
         let talk = async {
-            let login = startup::log_in(
-                &first,
-                accepted_connection,
-                self.options.legacy,
-                &mut input,
-                &mut output,
-            );
+            let login = startup::log_in(&first, accepted_connection, &mut input, &mut output);
             let (http_caller, settings) =
                 before_login(accepted_connection, deadline, login).await?;
             let rights = http_caller.rights().ok_or(PsqlError::LoginEnded)?;

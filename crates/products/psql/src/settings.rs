@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::error::{PsqlError, Result, check_limit};
-use crate::legacy::{LEGACY, PsqlLegacy};
 use crate::limits::{SETTING_BYTES_MAX, SETTINGS_MAX};
 use crate::zone::Zone;
 use mainstem_stdx::units::{HOUR, MILLISECOND, MINUTE, SECOND, milliseconds};
@@ -15,6 +14,8 @@ pub(crate) const READ_ONLY: &str = "default_transaction_read_only";
 pub(crate) const NOW_READ_ONLY: &str = "transaction_read_only";
 const ZONE: &str = "timezone";
 const TIMEOUT: &str = "statement_timeout";
+/// This setting was removed. It decided which times get stored, so ignoring it would change data unnoticed.
+const LEGACY: &str = "mainstem.legacy";
 
 /// These never change. A client gets them after its login.
 pub(crate) const FIXED: [(&str, &str); 11] = [
@@ -56,17 +57,10 @@ pub(crate) struct Settings {
     initial: BTreeMap<String, String>,
     /// About the settings of the login, until the client has got them.
     pub(crate) warnings: Vec<String>,
-    pub(crate) legacy: PsqlLegacy,
 }
 
 impl Settings {
-    pub(crate) fn new(
-        (user, database): (&str, &str),
-        given: &[(String, String)],
-        legacy: PsqlLegacy,
-    ) -> Result<Self> {
-        let chosen = given.iter().rfind(|it| it.0.eq_ignore_ascii_case(LEGACY));
-        let legacy = chosen.map_or(Ok(legacy), |(_, list)| PsqlLegacy::parse(list))?;
+    pub(crate) fn new((user, database): (&str, &str), given: &[(String, String)]) -> Result<Self> {
         let all = FIXED.iter().chain(&DEFAULTS);
         let mut settings = Self {
             user: user.to_owned(),
@@ -76,24 +70,15 @@ impl Settings {
                 .collect(),
             initial: BTreeMap::new(),
             warnings: Vec::new(),
-            legacy,
         };
         for (name, value) in given {
             let name = name.to_lowercase().replace('-', "_");
-            if name == LEGACY || name == ZONE && legacy.time_zone {
-                continue;
-            }
             match settings.set(&name, value) {
                 // Drivers send the zone of their machine unasked.
                 Err(_) if name == ZONE => settings.warnings.push(unknown_zone(value, "UTC")),
                 Ok(Some(warning)) if name == ZONE => settings.warnings.push(warning),
                 other => drop(other?),
             }
-        }
-        // As in PostgreSQL, a custom setting exists only if it is set.
-        let list = legacy.list();
-        if !list.is_empty() {
-            settings.values.insert(LEGACY.to_owned(), list);
         }
         settings.initial = settings.values.clone();
         Ok(settings)
@@ -115,12 +100,6 @@ impl Settings {
         let zone = (name == ZONE).then(|| Zone::named(value)).flatten();
         let checked = match name {
             LEGACY => return Err(PsqlError::Legacy),
-            ZONE if self.legacy.time_zone && zone.as_deref() != Some("UTC") => {
-                return Ok(Some(
-                    "TimeZone is always UTC, because the legacy behaviour time-zone is on"
-                        .to_owned(),
-                ));
-            }
             ZONE if zone.is_none() && !value.contains('/') => {
                 return Ok(Some(unknown_zone(value, &self.values[ZONE])));
             }

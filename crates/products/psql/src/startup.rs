@@ -11,7 +11,6 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::error::{PsqlError, Result};
-use crate::legacy::PsqlLegacy;
 use crate::limits::LOGIN_BYTES_MAX;
 use crate::output::Output;
 use crate::request::{Fields, Input, body_length};
@@ -61,7 +60,6 @@ pub(crate) fn cancel_key(first: &[u8]) -> Result<Option<CancelKey>> {
 pub(crate) async fn log_in(
     first: &[u8],
     accepted_connection: &AcceptedConnection,
-    legacy: PsqlLegacy,
     input: &mut Input,
     output: &mut Output,
 ) -> Result<(HttpCaller, Settings)> {
@@ -107,10 +105,7 @@ pub(crate) async fn log_in(
         .as_deref()
         .map_or(user, |it| it.strip_prefix("User:").unwrap_or(it));
     let database = if database.is_empty() { user } else { database };
-    Ok((
-        http_caller,
-        Settings::new((user, database), &given, legacy)?,
-    ))
+    Ok((http_caller, Settings::new((user, database), &given)?))
 }
 
 /// The settings in `-c a=1 --b=2`. A backslash keeps the space after it in the value.

@@ -130,7 +130,6 @@ pub(crate) async fn start(
     Ok(Rows {
         warnings: outline.warnings,
         scanned,
-        has_flat_input: outline.has_flat_input,
         ..Rows::new(batches, broken)
     })
 }
@@ -162,7 +161,6 @@ async fn plan(
     let outline = Outline {
         schema: Arc::new(frame.schema().as_arrow().clone()),
         warnings,
-        has_flat_input: !mainstem_dialect::nested::reads_nested(frame.logical_plan())?,
     };
     Ok((frame, outline))
 }
@@ -324,26 +322,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn queries_of_a_release_keep_their_results() {
-        for case in include_str!("../testdata/released.txt")
+    async fn edge_cases_have_their_results() {
+        for case in include_str!("../testdata/edge-cases.txt")
             .trim()
             .split("\n\n")
         {
             let (sql, wanted) = case.split_once('\n').unwrap();
-            assert_eq!(
-                printed(started(sql).await.in_default_format()).await,
-                wanted,
-                "{sql}"
-            );
+            assert_eq!(printed(started(sql).await).await, wanted, "{sql}");
         }
     }
 
     #[tokio::test]
-    async fn files_and_queries_of_nested_topics_have_json() {
-        let file = started("SELECT {'a': 1} AS s").await;
+    async fn nested_values_are_json() {
+        let built = started("SELECT {'a': 1} AS s").await;
         // The optimizer removes the scan, so this needs no cluster.
         let nested = started("SELECT {'a': count(*) + 1} AS s FROM n WHERE false").await;
-        for rows in [file, nested.in_default_format()] {
+        for rows in [built, nested] {
             assert_eq!(printed(rows).await, r#"{"s":{"a":1}}"#);
         }
     }

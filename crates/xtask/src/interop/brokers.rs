@@ -19,7 +19,7 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
     let mut brokers = System::start_cluster(which, dir.path(), BROKERS, &settings)?;
     let addresses: Vec<String> = brokers.iter().map(System::bootstrap).collect();
     let mut demo = Command::new(binary(profile)?);
-    demo.args(["demo", "--headless", "--seconds", SECONDS, "--bootstrap"]);
+    demo.args(["demo", "--headless", "--duration", SECONDS, "--bootstrap"]);
     let mut demo = Run::start(demo.arg(addresses.join(",")))?;
     demo.wait_for(KILL_AFTER, "orders ")?;
     brokers[0].kill()?;

@@ -78,7 +78,7 @@ pub fn serve() -> Result<()> {
 
 /// Runs the demo and the join, and compares their results.
 fn join(mainstem: &Mainstem, flink: &mut Flink) -> Result<()> {
-    let demo = ["demo", "--headless", "--keep", "--seconds", SECONDS];
+    let demo = ["demo", "--headless", "--keep", "--duration", SECONDS];
     let mut demo = Run::start(mainstem.command(&demo).arg("--rate=400"))?;
     let topics = demo.wait_for(1, "topics ")?;
     let prefix = topics.trim_start_matches("topics ");

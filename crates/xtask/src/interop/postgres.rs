@@ -112,7 +112,7 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
             "demo",
             "--template=cdc-to-warehouse",
             "--chaos",
-            "--seconds=10",
+            "--duration=10",
         ];
         must(Command::new(binary(profile)?).args(capture))?;
     }
@@ -128,7 +128,7 @@ fn demo(server: &Server, profile: Profile) -> Result<()> {
     let options = [
         "--headless",
         "--chaos",
-        "--seconds",
+        "--duration",
         "15",
         "--postgres",
         &url,

@@ -19,7 +19,7 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
     let system = System::start(which, dir.path().to_owned(), Settings::of(profile))?;
     let mut command = Program::Verify
         .command(&system.bootstrap())?
-        .args(["--seconds", SECONDS])
+        .args(["--duration", SECONDS])
         .spawn()
         .context("the command didn't start")?;
     let deadline = Deadline::of(&command, COMMAND);

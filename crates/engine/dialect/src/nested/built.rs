@@ -1,4 +1,4 @@
-//! Tells the arrays and rows that a query builds from those of topics. Release 6ac3f61d had only the first kind, and programs rely on its text and names.
+//! Tells the arrays and rows that a query builds from those of topics. Release 6ac3f61d had only the first kind, and stored views rely on the columns that its UNNEST gave.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -9,7 +9,7 @@ use crate::builtin::gives_nested;
 use crate::tree::{PlanTree, Tree};
 
 /// True if the plan reads a topic that has a nested column, or gets a nested value from a function that the release lacked.
-pub fn reads_nested(plan: &LogicalPlan) -> Result<bool> {
+fn reads_nested(plan: &LogicalPlan) -> Result<bool> {
     let end = plan.walk_with_subqueries(|node| {
         // A temporary table holds the rows of a recursion.
         if let LogicalPlan::TableScan(scan) = node

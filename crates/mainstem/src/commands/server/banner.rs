@@ -27,8 +27,6 @@ pub(super) struct Wanted {
 pub(super) struct Apis {
     /// The name and the URL of each.
     pub(super) urls: Vec<(&'static str, String)>,
-    /// The list of `--legacy`, which must be the same on all nodes.
-    pub(super) legacy: Option<String>,
     pub(super) warnings: Vec<String>,
 }
 
@@ -108,8 +106,7 @@ fn text(
         writeln!(out, "  health     {scheme}://{http}/readyz")?;
         writeln!(out, "  metrics    {scheme}://{http}/metrics")?;
     }
-    let legacy = apis.legacy.clone().map(|list| ("legacy", list));
-    for (name, value) in apis.urls.iter().chain(&legacy) {
+    for (name, value) in &apis.urls {
         writeln!(out, "  {name:<10} {value}")?;
     }
     match (node.bucket(), node.is_drill()) {
@@ -186,7 +183,6 @@ fn log(node: &RunningNode, apis: &Apis, warnings: &[String]) {
         registry = url("registry"),
         connect = url("connect"),
         psql = url("psql"),
-        legacy = apis.legacy,
         took_ms = u64::try_from(report.took.as_millis()).unwrap_or(u64::MAX),
         "ready"
     );

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::cluster::{self, Ports};
-use super::{Shell, releases};
+use super::{Shell, archives, releases};
 use crate::connect::until;
 use crate::wire::{Wire, produce_request};
 
@@ -172,11 +172,6 @@ fn heartbeat(shell: &Shell, frame: &[u8]) -> ErrorCode {
         )
     });
     error
-}
-
-fn archives() -> impl Iterator<Item = &'static str> {
-    super::promised()
-        .filter(|name| name.contains(".zip") && !name.ends_with(super::transcripts::ARCHIVE))
 }
 
 #[test]

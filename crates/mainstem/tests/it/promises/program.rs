@@ -1,7 +1,7 @@
-//! Promise 1: a program written against a release keeps working.
+//! Promise 1: a program that follows the docs of the previous release keeps working, unless the changelog has its upgrade step.
 //!
-//! In a release's `program.txt`, a line is a call. The indented words below it are the names that the release showed for it. A later binary
-//! must show them all, and may show more. `RECORD=VERSION` writes them for a new release.
+//! In [`PROGRAM`], a line is a call. The indented words below it are the names that the release showed for it. Today's binary must show
+//! them all, and may show more. `RECORD=1` writes the names that `RELEASE_BINARY` shows.
 //!
 //! | call | names |
 //! |---|---|
@@ -18,20 +18,17 @@
 use std::time::{Duration, Instant};
 
 use super::names::{self, Names};
-use super::{FROZEN, Shell, cluster, promised, releases};
+use super::{Shell, cluster, releases};
 use crate::connect::until;
 
+const PROGRAM: &str = "5/program.txt";
+const CHANGELOG: &str = include_str!("../../../../../CHANGELOG.md");
+/// The heading of the changes since that program was recorded.
+const SECTION: &str = "0.6 ";
 const INDENT: &str = "    ";
 const WIDTH: usize = 160;
 /// Longer than the monitor's longest pause.
 const SAMPLE_WAIT: Duration = Duration::from_secs(70);
-
-/// What a call has shown.
-struct Outcome {
-    call: String,
-    found: Names,
-    err: String,
-}
 
 /// The calls and comments of a file, each with its recorded names.
 fn calls(text: &str) -> Vec<(&str, Vec<&str>)> {
@@ -88,62 +85,62 @@ fn perform(shell: &mut Shell, call: &str) -> (Names, String) {
     }
 }
 
-/// Whether a command accepts an option that its help doesn't show.
-fn accepts(shell: &Shell, call: &str, name: &str) -> bool {
-    let Some(command) = call.strip_prefix("help") else {
-        return false;
-    };
-    let works = |value| shell.run(&format!("mainstem {command} '{name}{value}' --help"), "");
-    name.starts_with('-') && ["", "=1s"].into_iter().any(|it| works(it).code == Some(0))
+/// The same, but waits for the recorded metrics. Some come from the monitor, which samples them.
+fn observe(shell: &mut Shell, call: &str, recorded: &[&str]) -> (Names, String) {
+    let began = Instant::now();
+    loop {
+        let (found, err) = perform(shell, call);
+        let is_complete = recorded.iter().all(|name| names::has(&found, name));
+        if is_complete || !call.starts_with("metrics ") || began.elapsed() > SAMPLE_WAIT {
+            return (found, err);
+        }
+        // A scrape doesn't wake the monitor, but the console does.
+        shell.run("node GET /api/counts", "");
+    }
 }
 
-/// The calls that lost names. `outcomes` is the run of a later program, which also serves this one if it starts with the same calls.
-fn breaks(file: &str, outcomes: &mut Vec<Outcome>) -> Vec<String> {
-    let text = std::fs::read_to_string(releases().join(file)).unwrap();
-    let (mut shell, mut breaks, mut calls) = (Shell::new(), Vec::new(), calls(&text));
-    calls.retain(|(call, _)| !call.is_empty() && !call.starts_with('#'));
-    let performed = outcomes.iter().take(calls.len()).map(|it| it.call.as_str());
-    if !performed.eq(calls.iter().map(|it| it.0)) {
-        outcomes.clear();
-        for (call, recorded) in &calls {
-            let began = Instant::now();
-            let (mut found, mut err) = perform(&mut shell, call);
-            // Some metrics come from the monitor, which samples them. A scrape doesn't wake it, but the console does.
-            while call.starts_with("metrics ")
-                && !recorded.iter().all(|name| names::has(&found, name))
-                && began.elapsed() < SAMPLE_WAIT
-            {
-                shell.run("node GET /api/counts", "");
-                (found, err) = perform(&mut shell, call);
-            }
-            let call = (*call).to_owned();
-            outcomes.push(Outcome { call, found, err });
-        }
-    }
-    for ((_, mut lost), Outcome { call, found, err }) in calls.into_iter().zip(outcomes.iter()) {
-        lost.retain(|name| !names::has(found, name) && !accepts(&shell, call, name));
+fn words(text: &str) -> Vec<&str> {
+    let words = text.split(|it: char| !it.is_alphanumeric() && !"-_".contains(it));
+    words.filter(|word| !word.is_empty()).collect()
+}
+
+/// Whether the changelog announces that a call has lost a name.
+///
+/// Only code in bold counts, such as **`server --legacy`**, because the rest of a step names what still works. Each of its words must be in
+/// the call or in the name. If the call only lists names, the last word must be in the name: **`server`** doesn't announce every option.
+fn is_announced(changelog: &str, call: &str, lost: &str) -> bool {
+    let mut sections = changelog.split("\n## ");
+    let section = sections.find(|it| it.starts_with(SECTION)).unwrap();
+    let bold = section.split("**").skip(1).step_by(2);
+    let code = bold.flat_map(|text| text.split('`').skip(1).step_by(2));
+    let is_example = call.starts_with("run ") || call.starts_with("until ");
+    let (call, lost) = (words(call), words(lost));
+    code.map(words).any(|named| {
+        let is_known = |word| call.contains(word) || lost.contains(word);
+        let is_subject = |last| is_example || lost.contains(last);
+        named.iter().all(is_known) && named.last().is_some_and(is_subject)
+    })
+}
+
+/// Runs a program, and describes each call that has lost a name without an upgrade step.
+fn unannounced_breaks(program: &str, changelog: &str) -> Vec<String> {
+    let (mut shell, mut breaks) = (Shell::new(), Vec::new());
+    for (call, mut lost) in calls(program) {
+        let (found, err) = observe(&mut shell, call, &lost);
+        lost.retain(|name| !names::has(&found, name) && !is_announced(changelog, call, name));
         if !lost.is_empty() {
-            breaks.push(format!("{file}: {call}\n  lost {}\n{err}", lost.join(" ")));
+            breaks.push(format!("{call}\n  lost {}\n{err}", lost.join(" ")));
         }
     }
     breaks
 }
 
-fn record(file: &str) {
-    let is_frozen = FROZEN.iter().any(|(name, _)| *name == file);
-    assert!(!is_frozen, "{file} is frozen");
-    let text = std::fs::read_to_string(releases().join(file)).unwrap();
+/// The program with the names that the binary shows.
+fn recorded(program: &str) -> String {
     let (mut shell, mut lines) = (Shell::new(), Vec::<String>::new());
-    // Every command accepts the program's own options, even if its help doesn't show them.
-    let (mut shared, _) = perform(&mut shell, "help");
-    shared.retain(|name| name.starts_with('-') && !name.contains('$'));
-    for (call, _) in calls(&text) {
-        let (mut names, _) = perform(&mut shell, call);
-        if call.starts_with("help") {
-            names.extend(shared.iter().cloned());
-        }
+    for (call, earlier) in calls(program) {
         lines.push(call.to_owned());
-        for name in names {
+        for name in observe(&mut shell, call, &earlier).0 {
             match lines.last_mut() {
                 Some(line) if line.starts_with(INDENT) && line.len() + name.len() < WIDTH => {
                     *line += &format!(" {name}");
@@ -152,20 +149,40 @@ fn record(file: &str) {
             }
         }
     }
-    std::fs::write(releases().join(file), lines.join("\n") + "\n").unwrap();
+    lines.join("\n") + "\n"
 }
 
 #[test]
 #[ignore = "slow: `cargo tests` runs all tests"]
-fn the_programs_of_every_release_keep_working() {
-    if let Ok(version) = std::env::var("RECORD") {
-        return record(&format!("{version}/program.txt"));
+fn each_break_since_the_previous_release_is_in_the_changelog() {
+    let path = releases().join(PROGRAM);
+    let program = std::fs::read_to_string(&path).unwrap();
+    if std::env::var_os("RECORD").is_some() {
+        return std::fs::write(path, recorded(&program)).unwrap();
     }
-    let files = promised().filter(|name| name.ends_with("program.txt"));
-    let mut outcomes = Vec::new();
-    let breaks: Vec<String> = files
-        .rev()
-        .flat_map(|file| breaks(file, &mut outcomes))
-        .collect();
-    assert!(breaks.is_empty(), "{}", breaks.concat());
+    let breaks = unannounced_breaks(&program, CHANGELOG).concat();
+    assert!(
+        breaks.is_empty(),
+        "restore these, or name them as code in bold in an upgrade step of CHANGELOG.md:\n{breaks}"
+    );
+}
+
+#[test]
+fn a_break_fails_unless_its_release_names_it() {
+    const OPTION: &str = "help man\n    --gone exit=0";
+    const EXAMPLE: &str = "run mainstem completions gone\n    exit=0";
+    for (program, steps, breaks) in [
+        ("help man\n    exit=0", "", 0),
+        (OPTION, "", 1),
+        (OPTION, "- **`man --gone` is removed.**", 0),
+        (OPTION, "- **`man` is faster.** Use `man --gone`.", 1),
+        (OPTION, "- **`server --gone` is removed.**", 1),
+        (OPTION, "\n## 0.1\n- **`man --gone` is removed.**", 1),
+        (EXAMPLE, "", 1),
+        (EXAMPLE, "- **`completions gone` is removed.**", 0),
+        (EXAMPLE, "- **`completions bash` is removed.**", 1),
+    ] {
+        let found = unannounced_breaks(program, &format!("# Changelog\n## {SECTION}\n{steps}"));
+        assert_eq!(found.len(), breaks, "{program}\n{steps}\n{found:?}");
+    }
 }

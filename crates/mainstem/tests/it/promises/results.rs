@@ -12,9 +12,10 @@ use super::{Shell, releases};
 use crate::connect::check_file;
 use crate::psql::Client;
 
-fn check(name: &str) {
+#[test]
+fn each_step_has_its_result() {
     let mut shell = Shell::new();
-    let text = std::fs::read_to_string(releases().join(name)).unwrap();
+    let text = std::fs::read_to_string(releases().join("defaults.txt")).unwrap();
     let found = transcript::run(&text, |step| {
         if let Some(options) = step.strip_prefix("server ") {
             shell.start(options);
@@ -26,7 +27,7 @@ fn check(name: &str) {
             shell.run(step, "").out.replace("\n\n", "\n")
         }
     });
-    check_file(&format!("tests/releases/{name}"), &found);
+    check_file("tests/releases/defaults.txt", &found);
 }
 
 fn psql(shell: &Shell, session: &str) -> String {
@@ -44,14 +45,4 @@ fn psql(shell: &Shell, session: &str) -> String {
         client.responses(b'Z') + "\n"
     });
     responses.collect()
-}
-
-#[test]
-fn the_defaults_give_the_released_results() {
-    check("defaults.txt");
-}
-
-#[test]
-fn each_deliberate_break_has_a_way_to_the_old_result() {
-    check("legacy.txt");
 }

@@ -28,8 +28,6 @@ type Sent = (Run, Option<Result<Option<i64>, SendError>>);
 
 pub(crate) struct Batcher {
     producer: Producer,
-    /// True if a run fails with its blamed records, and isn't sent again.
-    rejects_whole: bool,
     /// A partition has a queue for as long as a task drains it.
     queues: RefCell<HashMap<Place, VecDeque<Waiting>>>,
 }
@@ -48,9 +46,8 @@ impl Waiting {
 }
 
 impl Batcher {
-    pub(crate) fn new(cluster: &Cluster, rejects_whole: bool) -> Self {
+    pub(crate) fn new(cluster: &Cluster) -> Self {
         Self {
-            rejects_whole,
             producer: Producer::new(cluster, producer_options()),
             queues: RefCell::default(),
         }
@@ -112,7 +109,7 @@ impl Batcher {
                 Some(Err(error)) => error,
             };
             let blamed = run.blamed(&error);
-            if blamed.is_empty() || self.rejects_whole {
+            if blamed.is_empty() {
                 let refusal = run.explain(error);
                 return Some((run, Err(refusal)));
             }

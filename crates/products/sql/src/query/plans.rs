@@ -44,7 +44,6 @@ pub(super) struct Plan {
 pub(super) struct Outline {
     pub(super) schema: SchemaRef,
     pub(super) warnings: Vec<String>,
-    pub(super) has_flat_input: bool,
 }
 
 impl Subject {

@@ -26,7 +26,7 @@ const DROP: &str = "DROP MATERIALIZED VIEW live; DROP TABLE live_orders; DROP TA
 const TOPICS: [&str; 3] = ["live_orders", "live_payments", "live"];
 
 /// The events of the demo, far more than it can process.
-const DEMO: [&str; 6] = ["demo", "--headless", "--seconds", "10", "--rate", "200000"];
+const DEMO: [&str; 6] = ["demo", "--headless", "--duration", "10", "--rate", "200000"];
 
 fn now_ms() -> Result<i64> {
     Ok(i64::try_from(

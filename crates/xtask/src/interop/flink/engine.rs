@@ -166,7 +166,7 @@ pub(super) fn demo(mainstem: &Mainstem, flink: &mut Flink, variables: &Variables
         "--chaos",
         "--headless",
         "--nodes=3",
-        "--seconds",
+        "--duration",
         SECONDS,
         "--rate=200",
     ]);

@@ -173,8 +173,7 @@ impl Run<'_> {
                 StatementResult::Rows(rows) if rows.is_endless && self.is_for_file => {
                     return Err(mainstem_sql::export::endless());
                 }
-                StatementResult::Rows(rows) if self.is_for_file => self.rows(rows).await?,
-                StatementResult::Rows(rows) => self.rows(rows.in_default_format()).await?,
+                StatementResult::Rows(rows) => self.rows(rows).await?,
             }
             for warning in self.session.take_warnings() {
                 self.send(Step::Warning(warning)).await?;

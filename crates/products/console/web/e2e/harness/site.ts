@@ -114,7 +114,7 @@ export function useSecureNode(): Site {
 
 /** The demo, with its pipeline running. Call it in a `describe`. */
 export function useDemo(rate = 50): Site {
-  const site = new Site(() => ["demo", "--headless", "--seconds", "1800", "--rate", String(rate)]);
+  const site = new Site(() => ["demo", "--headless", "--duration", "1800", "--rate", String(rate)]);
   const firstResult = ["consume", "order_payment_status", "--from-beginning", "--max", "1"];
   before(() => until("the demo's first result", () => site.run(firstResult).catch(() => null)));
   return site;
