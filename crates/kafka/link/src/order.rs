@@ -134,8 +134,6 @@ pub enum CommandError {
     Outdated,
     #[error("a standby's topics and jobs take over together")]
     Standby,
-    #[error("every node needs release 0.5 or later for this")]
-    OldNode,
 }
 
 impl LinkCommand {
@@ -229,7 +227,6 @@ impl Draft<'_> {
         }
         self.set_link(Some(link));
         if link.settings.is_standby {
-            self.check_release()?;
             self.set_hold(Some(0));
         }
         self.set_feature();

@@ -1,6 +1,6 @@
 //! What the controller stores about the nodes' health, and its latest events.
 //!
-//! Both are properties of a private kind of resource. So every node has them, and a node of release 0.3 ignores them.
+//! Both are properties of a private kind of resource. So every node has them.
 
 use std::fmt;
 
@@ -10,9 +10,6 @@ use mainstem_protocol::messages::{ConfigRecord, MetadataRecord};
 
 /// The resource with the ailment of each node that has one, by node id.
 pub const AILMENTS: &str = "ailments";
-/// A further property of [`AILMENTS`]: the epoch of the controller that keeps them current. Under a controller of release 0.3, nobody
-/// would clear them, so they count only in that epoch.
-pub(crate) const EPOCH: &str = "epoch";
 /// The resource with the latest [`ControllerEvent`]s, by their offset in the metadata log.
 pub const EVENTS: &str = "events";
 
@@ -118,14 +115,6 @@ pub(crate) fn record(resource: &'static str, name: Str, value: Option<Str>) -> M
         value,
     };
     record.into()
-}
-
-pub(crate) fn epoch_record(epoch: i32) -> MetadataRecord {
-    record(
-        AILMENTS,
-        Str::from_static(EPOCH),
-        Some(Str::from(epoch.to_string())),
-    )
 }
 
 pub(crate) fn ailment_record(node: i32, ailment: Option<UnhealthyReason>) -> MetadataRecord {

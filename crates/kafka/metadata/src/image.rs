@@ -264,8 +264,6 @@ pub struct MetadataImage {
     brokers: OrdMap<i32, Arc<Broker>>,
     /// Read from `configs`, because a leader asks for them in every Fetch of a follower.
     ailments: OrdMap<i32, UnhealthyReason>,
-    /// See [`crate::health::EPOCH`].
-    ailments_epoch: Option<i32>,
     topics_by_id: OrdMap<Uuid, Arc<TopicImage>>,
     topics_by_name: OrdMap<Str, Arc<TopicImage>>,
     configs: OrdMap<ConfigResource, Arc<BTreeMap<Str, Str>>>,
@@ -286,7 +284,6 @@ impl Default for MetadataImage {
             acls: Arc::default(),
             brokers: OrdMap::new(),
             ailments: OrdMap::new(),
-            ailments_epoch: None,
             topics_by_id: OrdMap::new(),
             topics_by_name: OrdMap::new(),
             configs: OrdMap::new(),
@@ -331,17 +328,11 @@ impl MetadataImage {
     }
 
     pub fn ailment(&self, broker: i32) -> Option<UnhealthyReason> {
-        let stored = self.ailments.get(&broker).copied();
-        stored.filter(|_| self.ailments_epoch == Some(self.at.epoch))
-    }
-
-    /// What a new controller stores, so that the ailments go on counting.
-    pub fn adopt_ailments(&self) -> Option<mainstem_protocol::messages::MetadataRecord> {
-        (!self.ailments.is_empty()).then(|| health::epoch_record(self.at.epoch))
+        self.ailments.get(&broker).copied()
     }
 
     pub fn ailments(&self) -> impl Iterator<Item = (i32, UnhealthyReason)> {
-        (self.ailments.keys()).filter_map(|id| Some((*id, self.ailment(*id)?)))
+        self.ailments.iter().map(|(id, ailment)| (*id, *ailment))
     }
 
     pub fn topic(&self, name: &str) -> Option<&Arc<TopicImage>> {

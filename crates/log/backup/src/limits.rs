@@ -1,6 +1,6 @@
 //! The limits of this crate.
 
-/// The version of points, lists and heads. A point without a packed head has version 1, which release 0.4 reads too.
+/// The version of points, lists and heads.
 pub(crate) const VERSION: u32 = 2;
 /// The bytes of one object with batches. A larger batch gets an object of its own.
 pub const REMOTE_SEGMENT_BYTES: usize = 8 << 20;

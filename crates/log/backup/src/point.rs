@@ -98,11 +98,8 @@ impl RestorePoint {
         records.retain(
             |it| !matches!(it, MetadataRecord::Config(it) if it.resource_type == PrivateResource::HttpSession.id()),
         );
-        let has_packs = head_store::heads(&self.image)?
-            .values()
-            .any(PartitionHead::is_packed);
         let title = Title {
-            version: if has_packs { VERSION } else { 1 },
+            version: VERSION,
             cluster_id: self.cluster_id.clone(),
             metadata_end: id.end,
             metadata_epoch: id.epoch,

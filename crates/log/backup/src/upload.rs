@@ -104,14 +104,13 @@ impl Upload<'_> {
             && head.bytes > 2 * self.cut.bytes + COMPACTED_SLACK_BYTES;
         let is_spoiled = next.lost_below.take() > Some(local.start) || has_diverged;
         let must_rewind = is_spoiled || is_bloated;
-        let must_unpack = head.is_packed() && (next.is_tiered || self.is_quiet(head));
+        let must_unpack = head.is_packed() && self.is_quiet(head);
         if !must_rewind && !must_unpack && head.end == local.end && !self.has_expired(&next) {
             *head = next;
             return Ok(());
         }
         let mut writer = Writer::new(self.key_prefix.clone(), self.stamp);
-        // A tier is the only copy of its records, and release 0.4 must still read it after a rollback.
-        if !next.is_tiered && !must_unpack {
+        if !must_unpack {
             writer = writer.packing();
         }
         let mut list = self.open(&mut next, must_rewind).await?;

@@ -267,7 +267,7 @@ impl Controller {
         let committed = voter.committed.fold.image.at.offset;
         let response = HeartbeatResponse {
             response,
-            metadata_offset: beat.report.as_ref().map(|_| committed),
+            metadata_offset: committed,
             doubts_clock: (self.sessions).doubts_clock(&self.draft.image, beat.request.broker_id),
         };
         match self.draft.decide(&records, self.sessions.cause(), now_ms) {

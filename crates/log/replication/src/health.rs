@@ -191,7 +191,7 @@ impl NodeHealth {
     /// Takes the response to a heartbeat that was sent at `sent_ms`.
     pub fn on_heard(&mut self, answer: &HeartbeatResponse, sent_ms: i64, now_ms: i64) {
         if self.has_lost_contact(now_ms) || self.is_fenced {
-            self.missed_offset = answer.metadata_offset.unwrap_or(-1);
+            self.missed_offset = answer.metadata_offset;
         }
         self.heard_ms = self.heard_ms.max(sent_ms);
         self.is_fenced = answer.response.is_fenced;

@@ -221,7 +221,7 @@ impl Member {
                     want_shut_down: self.phase != Phase::Serving,
                     ..BrokerHeartbeatRequest::default()
                 };
-                let report = Some(self.report(schedule));
+                let report = self.report(schedule);
                 self.session.call(&Heartbeat { request, report }, schedule);
             }
         } else if self.phase == Phase::Joining {

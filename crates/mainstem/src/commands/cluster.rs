@@ -154,7 +154,7 @@ async fn replication(client: &Cluster, survey: &Survey) -> Replication {
     }
 }
 
-/// Empty for release 0.3 and Apache Kafka, which know no ailments.
+/// Empty for Apache Kafka, which knows no ailments.
 async fn ailing(client: &Cluster) -> BTreeMap<i32, String> {
     let stored = client
         .private_configs(PrivateResource::ClusterState.id(), &[AILMENTS])

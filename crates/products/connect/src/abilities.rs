@@ -15,12 +15,9 @@ pub(crate) struct Abilities {
 impl Abilities {
     pub(crate) fn encode(&self) -> String {
         let site = serde_json::to_string(&self.site).unwrap_or_default(); // all keys are text
-        match (self.checks_owners, self.site.is_in_cluster()) {
-            (true, true) => format!("{CHECKS_OWNERS}{site}"),
-            // Workers of earlier releases compare the whole text.
-            (true, false) => CHECKS_OWNERS.to_owned(),
-            (false, _) if self.site.is_empty() => String::new(),
-            (false, _) => site,
+        match self.checks_owners {
+            true => format!("{CHECKS_OWNERS}{site}"),
+            false => site,
         }
     }
 

@@ -36,8 +36,8 @@ pub enum MirrorError {
     },
     #[error("the references of subject {0} are nested too deeply")]
     References(String),
-    #[error("node {0} runs no mirrors; it needs release 0.4 or later, with its products")]
-    OldNode(i32),
+    #[error("node {0} runs no mirrors; it needs a build with the products")]
+    NoMirrors(i32),
     #[error("a standby needs a source with release 0.5 or later on every node")]
     NoStandby,
     #[error("the source has taken over the jobs of this cluster, so add --standby")]

@@ -77,7 +77,7 @@ async fn report(cluster: &Cluster, node: i32) -> Report {
         described => described.here()?.concat(),
     };
     match String::from_iter(entries.into_iter().filter_map(|it| it.value)).as_str() {
-        "" => Err(MirrorError::OldNode(node)),
+        "" => Err(MirrorError::NoMirrors(node)),
         text => Ok(LinkStatus::from_json(text)?),
     }
 }

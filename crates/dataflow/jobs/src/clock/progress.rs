@@ -3,18 +3,18 @@
 //! Its format is text, so that people can read it:
 //!
 //! ```text
-//! 1 7 0
+//! 3 7 0 mainstem.group:orders
 //! AAAAAAAAAAAAAAAAAAAAAQ orders 0 1200 3
 //! ```
 //!
-//! The first line has the version of the format, the number of the worker, and the number of skipped records. The others have a topic id, a
-//! topic, a partition, the next offset to read, and the leader epoch of the last batch. Releases up to 0.3 ignore the epoch, and write none.
+//! The first line has the version of the format, the number of the worker, the number of skipped records, and the transactional id of the
+//! job's group, or `-`. The offset of the last snapshot of the state follows, if there is one. The other lines have a topic id, a topic, a
+//! partition, the next offset to read, and the leader epoch of the last batch, if that is known.
 //!
-//! A job with many partitions writes version 2. Its text is the same, but each further line is a record of its own, and so is each further
-//! line of the clock: see [`crate::state::lines`]. A reader of version 1 would miss those records and start over, so it must refuse.
+//! For a job with many partitions, each further line is a record of its own, and so is each further line of the clock: see
+//! [`crate::state::lines`].
 //!
-//! A view in a group writes version 3, in either form. Its first line ends with the transactional id of the group, or with `-` once the view
-//! has left it. Release 0.4 wouldn't fence that group, so it must refuse. The offset of the last snapshot of the state follows, if there is one.
+//! In versions 1 and 2, the first line ends before the group.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -25,10 +25,8 @@ use mainstem_protocol::Str;
 use crate::limits::FEW_PARTITIONS;
 use crate::log::{LogTopic, TopicPartition};
 
-const WHOLE: u64 = 1;
-const SPLIT: u64 = 2;
-const GROUPED: u64 = 3;
-const RELEASED: &str = "-";
+const VERSION: u64 = 3;
+const NO_GROUP: &str = "-";
 
 /// The next offset to read of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,23 +76,13 @@ pub(crate) struct Progress {
     pub(crate) skipped: u64,
     pub(crate) positions: Vec<InputPosition>,
     pub(crate) epochs: Epochs,
-    /// The group that writes the job's topics, or [`RELEASED`]. `None` if it has never been in one.
-    group: Option<Str>,
-    /// The state topic has every entry again from this offset on. Only version 3 stores it.
+    /// The transactional id that may write the job's topics, besides its own.
+    pub(crate) group: Option<Str>,
+    /// The state topic has every entry again from this offset on.
     pub(crate) snapshot: i64,
 }
 
 impl Progress {
-    /// The transactional id that may write the job's topics, besides its own.
-    pub(crate) fn group(&self) -> Option<&Str> {
-        self.group.as_ref().filter(|id| **id != RELEASED)
-    }
-
-    pub(crate) fn set_group(&mut self, id: Option<&Str>) {
-        let released = self.group.as_ref().map(|_| Str::from_static(RELEASED));
-        self.group = id.cloned().or(released);
-    }
-
     /// True if each position is a record of its own.
     pub(crate) fn is_split(&self) -> bool {
         self.positions.len() > FEW_PARTITIONS
@@ -116,14 +104,11 @@ impl Progress {
     }
 
     pub(crate) fn encode(&self) -> String {
-        let version = if self.is_split() { SPLIT } else { WHOLE };
         let (worker, skipped) = (self.worker, self.skipped);
-        let mut text = match &self.group {
-            Some(group) if self.snapshot > 0 => {
-                format!("{GROUPED} {worker} {skipped} {group} {}\n", self.snapshot)
-            }
-            Some(group) => format!("{GROUPED} {worker} {skipped} {group}\n"),
-            None => format!("{version} {worker} {skipped}\n"),
+        let group = self.group.as_deref().unwrap_or(NO_GROUP);
+        let mut text = match self.snapshot {
+            0 => format!("{VERSION} {worker} {skipped} {group}\n"),
+            snapshot => format!("{VERSION} {worker} {skipped} {group} {snapshot}\n"),
         };
         for InputPosition {
             topic_id,
@@ -149,8 +134,8 @@ impl Progress {
         let mut number = || first.next()?.parse().ok();
         let (version, worker, skipped) = (number()?, number()?, number()?);
         let group = match version {
-            WHOLE | SPLIT => None,
-            GROUPED => Some(Str::from(first.next()?)),
+            1..VERSION => None,
+            VERSION => Some(Str::from(first.next()?)).filter(|id| *id != NO_GROUP),
             _ => return None,
         };
         let snapshot = first.next().map_or(Some(0), |it| it.parse().ok())?;
@@ -201,19 +186,21 @@ mod tests {
             positions: vec![orders],
             ..Progress::default()
         };
-        let text = "1 7 3\nAAAAAAAAAAAAAAAAAAAAAQ orders 0 1200\n";
+        let text = "3 7 3 -\nAAAAAAAAAAAAAAAAAAAAAQ orders 0 1200\n";
         assert_eq!(progress.encode(), text);
         assert_eq!(Progress::decode(text.as_bytes()).as_ref(), Some(&progress));
         progress.epochs.insert(("orders".into(), 0), 5);
-        let text = "1 7 3\nAAAAAAAAAAAAAAAAAAAAAQ orders 0 1200 5\n";
+        let text = "3 7 3 -\nAAAAAAAAAAAAAAAAAAAAAQ orders 0 1200 5\n";
         assert_eq!(progress.encode(), text);
         assert_eq!(Progress::decode(text.as_bytes()), Some(progress.clone()));
-        for (group, first) in [(Some(&"g".into()), "3 7 3 g\n"), (None, "3 7 3 -\n")] {
-            progress.set_group(group);
-            let text = progress.encode();
-            assert!(text.starts_with(first), "{text}");
-            assert_eq!(Progress::decode(text.as_bytes()).unwrap().group(), group);
+        for old in ["1 7 3", "2 7 3"] {
+            let old = text.replace("3 7 3 -", old);
+            assert_eq!(Progress::decode(old.as_bytes()), Some(progress.clone()));
         }
+        (progress.group, progress.snapshot) = (Some("g".into()), 9);
+        let text = text.replace(" -", " g 9");
+        assert_eq!(progress.encode(), text);
+        assert_eq!(Progress::decode(text.as_bytes()), Some(progress));
         for text in [
             "",
             "3 7 3\n",

@@ -44,7 +44,7 @@ impl<'m, L: JobLog, B: Body> Work<Member<'m, L>> for Query<B> {
             Some(stored) => state_store.fence(log, &stored).await?,
             None => {}
         }
-        state_store.progress.set_group(log.group_id());
+        state_store.progress.group = log.group_id().cloned();
         Ok(())
     }
 

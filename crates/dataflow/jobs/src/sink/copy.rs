@@ -373,13 +373,14 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
                 .stamp
                 .filter(|_| (extent.from, extent.next) == (self.stored[&place], it.next))
         });
-        let stamp = Some(repeated.unwrap_or(now_ms)).filter(|it| self.sink.stamp_commit(*it));
+        let stamp = repeated.unwrap_or(now_ms);
+        self.sink.stamp_commit(stamp);
         for position in positions {
             let place = (position.topic.clone(), position.partition);
             let (from, next) = (self.stored[&place], position.next);
             if from < next {
                 self.book
-                    .set_extent(&place, CommitRange { from, next, stamp });
+                    .set_extent(&place, CommitRange { from, next, stamp: Some(stamp) });
                 // The next proof stores the extents.
                 self.proved_at = None;
             }

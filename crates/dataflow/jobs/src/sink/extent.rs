@@ -15,7 +15,7 @@ use crate::log::TopicPartition;
 pub struct CommitRange {
     pub(super) from: i64,
     pub(super) next: i64,
-    /// When the commit first began. Only a sink that uses it gets one, because release 0.3 can't read it.
+    /// When the commit first began. Releases up to 0.5 have stored it only for a sink that uses it.
     pub(super) stamp: Option<i64>,
 }
 

@@ -191,7 +191,7 @@ impl StateStore {
         let Some(mut progress) = stored.filter(|it| it.group().is_some()) else {
             return Ok(());
         };
-        progress.set_group(None);
+        progress.group = None;
         PROGRESS.put(&mut self.runtime, &progress.encode(), progress.is_split());
         let now = log.now();
         log.commit(self.records(&mut Vec::new(), now)).await

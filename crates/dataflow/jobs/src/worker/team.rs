@@ -21,6 +21,10 @@ pub use assign::assign;
 
 /// The group of SQL's workers, and the protocol type of all groups of workers.
 pub const WORKERS: &str = "mainstem-jobs";
+/// The number of this release: 6 for 0.6.
+pub const RELEASE: i16 = RELEASE_FEATURE.max;
+/// It begins a line of its own after a worker's. That has no tab, so release 0.5 skips it.
+const RELEASE_PREFIX: &str = "release ";
 /// A worker that is silent for so long has ended, and its jobs move. Kafka accepts no shorter time by default.
 const SESSION: Duration = Duration::from_secs(6);
 const HEARTBEAT: Duration = Duration::from_secs(1);
@@ -37,6 +41,15 @@ pub struct TeamMember {
     pub name: String,
     /// What it can do, for those who decide which jobs suit it.
     pub abilities: String,
+    /// The number of its release, such as [`RELEASE`]. `None` before 0.6.
+    pub release: Option<i16>,
+}
+
+impl TeamMember {
+    /// True if it can't read the formats that this release adds.
+    pub fn is_outdated(&self) -> bool {
+        self.release < Some(RELEASE)
+    }
 }
 
 /// The workers of one generation, and who we are.
@@ -211,7 +224,8 @@ impl Assignor for Everybody {
 fn line(worker: &TeamMember) -> String {
     let plain = |text: &str| text.replace(['\n', '\t'], " ");
     let (name, abilities) = (plain(&worker.name), plain(&worker.abilities));
-    format!("{}\t{name}\t{abilities}\n", worker.id)
+    let release = worker.release.map(|it| format!("{RELEASE_PREFIX}{it}\n"));
+    format!("{}\t{name}\t{abilities}\n{}", worker.id, release.unwrap_or_default())
 }
 
 /// A line for each worker, in order.
@@ -224,15 +238,17 @@ fn encode(members: &[GroupMember]) -> Bytes {
 /// The workers that an assignment of the group names.
 pub fn decode(everybody: &[u8]) -> Vec<TeamMember> {
     let text = String::from_utf8_lossy(everybody);
-    let worker = |line: &str| {
+    let worker = |(line, next): (&str, &str)| {
         let mut parts = line.splitn(3, '\t').map(str::to_owned);
         Some(TeamMember {
             id: parts.next()?,
             name: parts.next()?,
             abilities: parts.next().unwrap_or_default(),
+            release: next.strip_prefix(RELEASE_PREFIX).and_then(|it| it.parse().ok()),
         })
     };
-    text.lines().filter_map(worker).collect()
+    let following = text.lines().skip(1).chain([""]);
+    text.lines().zip(following).filter_map(worker).collect()
 }
 
 #[cfg(test)]

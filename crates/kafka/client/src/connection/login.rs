@@ -54,7 +54,7 @@ async fn attempt(address: Arc<str>, options: &ClusterOptions) -> Result<Connecti
     Ok(connection)
 }
 
-/// Leaves only the caller in a login that would be too large, and returns the caller with the grants. Release 0.4 takes grants only in the login.
+/// Leaves only the caller in a login that would be too large, and returns the caller with the grants. Small grants stay there, which saves a round trip.
 fn take_long_delegation(credentials: &mut Credentials, options: &ClusterOptions) -> Option<String> {
     let caller = &options.on_behalf_of.as_ref()?.caller;
     let Credentials {

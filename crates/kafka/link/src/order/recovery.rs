@@ -1,6 +1,5 @@
 //! The orders that store a standby's recovery point, and those that drop records: a rollback, and a resync.
 
-use mainstem_metadata::control::has_only_release_5;
 use mainstem_metadata::mirror::{MirrorPhase, is_followed};
 use mainstem_metadata::own_names::is_pipeline_topic;
 use mainstem_metadata::{ConfigResource, TopicImage};
@@ -13,12 +12,6 @@ use crate::stored::{LinkEntry, Mirrored, json, link_resource};
 use crate::{Fork, RecoveryPoint, SourceCut, Truncation};
 
 impl Draft<'_> {
-    pub(super) fn check_release(&self) -> Result<(), CommandError> {
-        has_only_release_5(&self.image)
-            .then_some(())
-            .ok_or(CommandError::OldNode)
-    }
-
     /// True for a standby that hasn't taken over.
     pub(super) fn is_holding(&self) -> bool {
         held_since(&self.image, self.link).is_some()
@@ -83,7 +76,6 @@ impl Draft<'_> {
     }
 
     pub(super) fn resync(&mut self, forks: &[Fork]) -> Result<(), CommandError> {
-        self.check_release()?;
         self.drop_point();
         for fork in forks {
             let ((id, state), mut truncation) = (self.following(&fork.topic)?, fork.truncation);

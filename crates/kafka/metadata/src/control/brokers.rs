@@ -11,7 +11,7 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 
 use super::bootstrap::Registration;
-use super::features::{cluster_level, supported_features};
+use super::features::{RELEASE_FEATURE, cluster_level, is_recent_release, supported_features};
 use super::partition_change::{Candidates, ReplicaLog, change_partitions};
 use crate::{Broker, MetadataImage};
 
@@ -34,7 +34,7 @@ pub fn registration_request(
         security_protocol: endpoint.security_protocol,
     });
     let features = supported_features(true)
-        .chain([super::VIEW_GROUPS])
+        .chain([RELEASE_FEATURE])
         .map(|feature| Feature {
             name: Str::from_static(feature.name),
             min_supported_version: feature.min,
@@ -92,18 +92,14 @@ fn is_reserved(directory: Uuid) -> bool {
     u128::from_be_bytes(directory.0) < 100
 }
 
-/// Metadata that came from Apache Kafka has levels that older releases don't list. Such a broker can register again until it is upgraded.
 fn supports_levels(image: &MetadataImage, request: &BrokerRegistrationRequest) -> bool {
     let is_listed = |name: &str| request.features.iter().any(|row| row.name == name);
     let is_in_range = |row: &Feature| {
         let level = cluster_level(image, &row.name);
         level == 0 || (row.min_supported_version..=row.max_supported_version).contains(&level)
     };
-    let old = image.broker(request.broker_id);
-    let was_unlisted =
-        |name: &str| old.is_some_and(|old| old.features.iter().all(|row| row.0 != name));
-    let mut served = supported_features(true).filter(|row| !was_unlisted(row.name));
-    served.all(|row| cluster_level(image, row.name) == 0 || is_listed(row.name))
+    is_recent_release(request.features.iter().map(|row| &*row.name))
+        && supported_features(true).all(|row| cluster_level(image, row.name) == 0 || is_listed(row.name))
         && request.features.iter().all(is_in_range)
 }
 

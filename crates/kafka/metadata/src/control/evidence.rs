@@ -23,8 +23,7 @@ pub(super) struct Evidence {
     pub(super) now: u64,
     /// `None` if nothing is waited for, because an operator has asked.
     pub(super) max_wait: Option<ElectionTimeout>,
-    /// `None` for a broker of release 0.3, which reports nothing.
-    by_broker: BTreeMap<i32, Option<Arc<Replicas>>>,
+    by_broker: BTreeMap<i32, Arc<Replicas>>,
     /// The replicas with damage that isn't repaired, by broker.
     damaged: BTreeMap<i32, Arc<BTreeSet<(Uuid, i32)>>>,
     /// The brokers that have joined and are opening their logs, each with the tick of its Join.
@@ -73,7 +72,7 @@ pub(super) enum Verdict {
         short: Vec<i32>,
     },
     Wait,
-    /// No candidate has reported its log. These won't.
+    /// No candidate has reported its log. An operator's election may choose among these.
     Unknown(Vec<i32>),
 }
 
@@ -104,27 +103,21 @@ impl LogEnd {
 
 impl Evidence {
     /// Replaces what a broker has reported. Returns true if any of it is new.
-    pub(super) fn take(&mut self, broker: i32, report: Option<&NodeReport>) -> bool {
+    pub(super) fn take(&mut self, broker: i32, report: &NodeReport) -> bool {
         self.starting.remove(&broker);
-        match report.map(|it| &it.damaged).filter(|it| !it.is_empty()) {
-            Some(all) => self
-                .damaged
-                .insert(broker, Arc::new(all.iter().copied().collect())),
-            None => self.damaged.remove(&broker),
+        match &report.damaged[..] {
+            [] => self.damaged.remove(&broker),
+            all => self.damaged.insert(broker, Arc::new(all.iter().copied().collect())),
         };
-        let reports = report.map(|it| &it.replicas);
-        let old = self.by_broker.remove(&broker).flatten().unwrap_or_default();
+        let old = self.by_broker.remove(&broker).unwrap_or_default();
         let mut is_new = false;
-        let replicas = reports.map(|reports| {
-            let dated = reports.iter().map(|report| {
-                let same = old.get(&report.partition).filter(|it| it.0 == *report);
-                is_new |= same.is_none();
-                let since = same.map_or(self.now, |it| it.1);
-                (report.partition, (report.clone(), since))
-            });
-            Arc::new(dated.collect())
+        let dated = report.replicas.iter().map(|report| {
+            let same = old.get(&report.partition).filter(|it| it.0 == *report);
+            is_new |= same.is_none();
+            let since = same.map_or(self.now, |it| it.1);
+            (report.partition, (report.clone(), since))
         });
-        self.by_broker.insert(broker, replicas);
+        self.by_broker.insert(broker, Arc::new(dated.collect()));
         is_new
     }
 
@@ -135,11 +128,11 @@ impl Evidence {
 
     /// True if some election may be waiting.
     pub(super) fn has_any(&self) -> bool {
-        self.by_broker.values().flatten().any(|it| !it.is_empty()) || !self.damaged.is_empty()
+        self.by_broker.values().any(|it| !it.is_empty()) || !self.damaged.is_empty()
     }
 
     pub(super) fn is_broken(&self, broker: i32, partition: (Uuid, i32)) -> bool {
-        let all = self.by_broker.get(&broker).and_then(Option::as_ref);
+        let all = self.by_broker.get(&broker);
         all.and_then(|it| it.get(&partition))
             .is_some_and(|it| it.0.log.is_none())
     }
@@ -152,7 +145,7 @@ impl Evidence {
 
     /// The broken replicas of a broker, each with the last epoch in which it may have fetched.
     pub(super) fn broken(&self, broker: i32) -> impl Iterator<Item = ((Uuid, i32), i32)> {
-        let all = self.by_broker.get(&broker).into_iter().flatten();
+        let all = self.by_broker.get(&broker).into_iter();
         let broken = all
             .flat_map(|it| it.values())
             .filter(|it| it.0.log.is_none());
@@ -162,10 +155,9 @@ impl Evidence {
     pub(super) fn judge(&self, ballot: Ballot<'_>) -> Verdict {
         let Ballot { state, active, .. } = ballot;
         let report = |id: &i32| {
-            let found = self.by_broker.get(id)?.as_ref()?.get(&ballot.partition)?;
+            let found = self.by_broker.get(id)?.get(&ballot.partition)?;
             (found.0.log.is_none() || found.0.leader_epoch == state.leader_epoch).then_some(found)
         };
-        let is_mute = |id: &i32| matches!(self.by_broker.get(id), Some(None));
         let witnesses = Vec::from_iter(state.replicas.iter().filter_map(|&id| {
             let (report, since) = report(&id)?;
             let (log, since) = (report.log.as_ref()?, *since);
@@ -174,25 +166,15 @@ impl Evidence {
         let serving = witnesses.iter().copied();
         let serving = Vec::from_iter(serving.filter(|it| active.contains(&it.id)));
         let Some([base, winner]) = best(&serving, ballot) else {
-            let wont = |id: &i32| is_mute(id) || (self.max_wait.is_none() && report(id).is_none());
+            let wont = |id: &i32| self.max_wait.is_none() && report(id).is_none();
             return Verdict::Unknown(ballot.among.iter().copied().filter(wont).collect());
         };
         let is_cut = ballot.pool == Pool::Eligible && base.log.doubt == LossRisk::Cut;
         let is_in_doubt = is_cut || ballot.pool == Pool::LastKnown || base.log.end == 0;
-        // A log that nobody has seen is a better guess than one that is known to be in doubt.
-        let unseen = ballot
-            .among
-            .iter()
-            .copied()
-            .filter(|id| is_mute(id) && active.contains(id));
-        let unseen = Vec::from_iter(unseen.filter(|_| is_in_doubt));
-        if !unseen.is_empty() {
-            return Verdict::Unknown(unseen);
-        }
         if let Some(max_wait) = self.max_wait {
             let replicas = state.replicas.iter();
             let missing =
-                Vec::from_iter(replicas.filter(|id| !is_mute(id) && report(id).is_none()));
+                Vec::from_iter(replicas.filter(|id| report(id).is_none()));
             let is_starting = |id: &&i32| {
                 let joined = self.starting.get(id);
                 joined.is_some_and(|tick| self.now - tick < STARTING_MAX_WAITS * max_wait.long)

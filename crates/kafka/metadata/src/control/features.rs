@@ -75,19 +75,20 @@ pub const TIER_FEATURE: &str = "mainstem.tiered.storage";
 /// producers write to mirrored topics. It has level 2 while a standby mirror exists. No client sees or sets it.
 pub const MIRROR_FEATURE: &str = "mainstem.mirror";
 
-/// Members list this feature when they register, so that UpdateFeatures can check whether all of them know groups of views. It never has a level,
-/// because SQL stores that with its definitions, also on Apache Kafka. No client sees it.
-pub const VIEW_GROUPS: Feature = Feature {
-    name: "mainstem.view.groups",
+/// Members list this feature when they register, with the number of their release: 6 for 0.6. So UpdateFeatures can check whether every node
+/// runs that release, also those that are down. It never has a level, because Apache Kafka would then refuse the directory. No client sees it.
+pub const RELEASE_FEATURE: Feature = Feature {
+    name: "mainstem.release",
     min: 0,
-    max: 1,
+    max: 6,
 };
 
-/// True if no node was last started with release 0.4 or earlier. A standalone node lists no [`VIEW_GROUPS`], but it runs this code.
-pub fn has_only_release_5(image: &MetadataImage) -> bool {
-    let is_new =
-        |it: &std::sync::Arc<crate::Broker>| it.features.iter().any(|it| it.0 == VIEW_GROUPS.name);
-    image.brokers().count() < 2 || image.brokers().all(is_new)
+/// What a node of release 0.5 lists instead.
+const RELEASE_5_FEATURE: &str = "mainstem.view.groups";
+
+/// True if a node that registers with these features can share a cluster with this release. A rolling upgrade starts only at the previous one.
+pub fn is_recent_release<'a>(mut features: impl Iterator<Item = &'a str>) -> bool {
+    features.any(|name| [RELEASE_FEATURE.name, RELEASE_5_FEATURE].contains(&name))
 }
 
 /// The features that only the members of a cluster support.

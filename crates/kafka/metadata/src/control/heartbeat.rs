@@ -1,4 +1,4 @@
-//! BrokerHeartbeat (key 63), with what version 1 of the cluster's protocol adds after the request and the response.
+//! BrokerHeartbeat (key 63), with what the cluster's protocol adds after the request and the response.
 //!
 //! A decoder leaves unknown bytes after a message alone. So later versions can add further fields at the end.
 
@@ -12,16 +12,15 @@ use crate::health::UnhealthyReason;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Heartbeat {
     pub request: BrokerHeartbeatRequest,
-    /// `None` between nodes that share only version 0.
-    pub report: Option<NodeReport>,
+    pub report: NodeReport,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct HeartbeatResponse {
     pub response: BrokerHeartbeatResponse,
-    /// The offset of the controller's last committed record. `None` in version 0.
-    pub metadata_offset: Option<i64>,
-    /// True unless most nodes have the clock of the report. False in version 0, which reports no clocks.
+    /// The offset of the controller's last committed record.
+    pub metadata_offset: i64,
+    /// True unless most nodes have the clock of the report.
     pub doubts_clock: bool,
 }
 
@@ -155,15 +154,13 @@ impl Message for Heartbeat {
     fn decode(from: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             request: BrokerHeartbeatRequest::decode(from, version)?,
-            report: (!from.is_empty())
-                .then(|| NodeReport::decode(from))
-                .transpose()?,
+            report: NodeReport::decode(from)?,
         })
     }
 
     fn encode(&self, to: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         self.request.encode(to, version)?;
-        self.report.iter().try_for_each(|it| it.encode(to))
+        self.report.encode(to)
     }
 }
 
@@ -179,19 +176,22 @@ impl Message for HeartbeatResponse {
     const FLEXIBLE_FROM: i16 = BrokerHeartbeatResponse::FLEXIBLE_FROM;
 
     fn decode(from: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
+        let response = BrokerHeartbeatResponse::decode(from, version)?;
+        // A refusal has only Kafka's fields.
+        if response.error_code != 0 {
+            return Ok(Self { response, ..Self::default() });
+        }
         Ok(Self {
-            response: BrokerHeartbeatResponse::decode(from, version)?,
-            metadata_offset: (!from.is_empty()).then(|| from.i64()).transpose()?,
-            doubts_clock: !from.is_empty() && from.i8()? != 0,
+            response,
+            metadata_offset: from.i64()?,
+            doubts_clock: from.i8()? != 0,
         })
     }
 
     fn encode(&self, to: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         self.response.encode(to, version)?;
-        if let Some(offset) = self.metadata_offset {
-            to.put_i64(offset);
-            to.put_i8(self.doubts_clock.into());
-        }
+        to.put_i64(self.metadata_offset);
+        to.put_i8(self.doubts_clock.into());
         Ok(())
     }
 }

@@ -243,8 +243,8 @@ impl<'a> PartitionChange<'a> {
             match verdict {
                 Verdict::Elect { leader, short } => return self.crown(leader, pool, &short),
                 Verdict::Wait => return,
-                Verdict::Unknown(mute) => {
-                    if let Some(leader) = candidates.choose(&state.replicas, &mute) {
+                Verdict::Unknown(unseen) => {
+                    if let Some(leader) = candidates.choose(&state.replicas, &unseen) {
                         return self.crown(leader, pool, &[]);
                     }
                     // A candidate is about to report, so a worse pool must wait.

@@ -245,7 +245,7 @@ impl BrokerSessions {
             let records = Vec::new();
             return Decision { records, response };
         };
-        self.hear(broker.id, report.as_ref(), now_ms);
+        self.hear(broker.id, report, now_ms);
         let session = self.renew(broker.id, connection);
         session.applied_offset = request.current_metadata_offset;
         session.is_lagging = session.applied_offset < session.expected_offset;

@@ -11,7 +11,7 @@ use mainstem_protocol::{ErrorCode, Str};
 use super::Decision;
 use super::errors::{FeatureError, LevelError, Supporter};
 use super::features::{
-    ELR_FEATURE, Feature, KRAFT_FEATURE, METADATA_FEATURE, METADATA_VERSION_MIN, VIEW_GROUPS,
+    ELR_FEATURE, Feature, KRAFT_FEATURE, METADATA_FEATURE, METADATA_VERSION_MIN, RELEASE_FEATURE,
     cluster_level, is_cluster, supported_features,
 };
 use super::min_isr::prepare_elr_level;
@@ -44,10 +44,10 @@ fn check_support(
         None => Err(LevelError::UnknownFeature { by }),
     };
     // The other brokers in the image of a standalone node are those of an Apache Kafka cluster that it came from.
-    if feature == VIEW_GROUPS.name && !is_cluster(image) {
+    if feature == RELEASE_FEATURE.name && !is_cluster(image) {
         return Ok(());
     }
-    let mut known = supported_features(is_cluster(image)).chain([VIEW_GROUPS]);
+    let mut known = supported_features(is_cluster(image)).chain([RELEASE_FEATURE]);
     let ours = known.find(|row| row.name == feature);
     if ours.is_none() && level == 0 && image.feature(feature) == 0 {
         return Err(LevelError::NoSuchFeature {
@@ -167,7 +167,7 @@ fn level_records(image: &MetadataImage, feature: &str, level: i16) -> Vec<Metada
     let mut records = match feature {
         // A control record has this level, and it can't change.
         KRAFT_FEATURE => return Vec::new(),
-        _ if feature == VIEW_GROUPS.name => return Vec::new(),
+        _ if feature == RELEASE_FEATURE.name => return Vec::new(),
         ELR_FEATURE => prepare_elr_level(image, level),
         _ => Vec::new(),
     };

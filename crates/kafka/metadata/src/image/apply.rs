@@ -308,17 +308,14 @@ impl MetadataImage {
         } else {
             self.configs.insert(resource.clone(), Arc::new(values));
         }
-        if resource == ConfigResource::health(health::AILMENTS) {
-            let value = fields.value.as_deref();
-            match (
-                fields.name.parse(),
-                value.and_then(UnhealthyReason::from_name),
-            ) {
-                (Ok(id), Some(ailment)) => _ = self.ailments.insert(id, ailment),
-                (Ok(id), None) => _ = self.ailments.remove(&id),
-                (Err(_), _) => self.ailments_epoch = value.and_then(|it| it.parse().ok()),
+        if resource == ConfigResource::health(health::AILMENTS)
+            && let Ok(id) = fields.name.parse()
+        {
+            match fields.value.as_deref().and_then(UnhealthyReason::from_name) {
+                Some(ailment) => _ = self.ailments.insert(id, ailment),
+                None => _ = self.ailments.remove(&id),
             }
-            changed.brokers.extend(fields.name.parse::<i32>());
+            changed.brokers.extend([id]);
         }
         changed.configs.insert(resource);
     }

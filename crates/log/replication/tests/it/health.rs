@@ -11,7 +11,7 @@ const SESSION_MS: i64 = 1_500;
 
 fn answer(offset: i64) -> HeartbeatResponse {
     let mut answer = HeartbeatResponse::default();
-    (answer.response.is_fenced, answer.metadata_offset) = (false, Some(offset));
+    (answer.response.is_fenced, answer.metadata_offset) = (false, offset);
     answer
 }
 

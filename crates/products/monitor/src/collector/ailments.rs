@@ -12,7 +12,7 @@ use crate::model::{Backup, ClusterEvent, Mirror, NodeAilment, Snapshot};
 
 #[derive(Default)]
 pub(super) struct AilmentCollector {
-    /// Apache Kafka and release 0.3 refuse the request, and log that. So it is repeated only from this time on.
+    /// Apache Kafka refuses the request, and logs that. So it is repeated only from this time on.
     next_ms: i64,
 }
 

@@ -41,7 +41,7 @@ impl JobCheckpoint {
     ) -> Option<BTreeMap<Vec<u8>, Vec<u8>>> {
         let mut progress = self.progress()?;
         progress.worker = number;
-        progress.set_group(None);
+        progress.group = None;
         progress.snapshot = 0;
         for (name, copy) in copies {
             let count = progress.positions.len();

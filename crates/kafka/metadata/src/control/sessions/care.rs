@@ -9,18 +9,13 @@ use crate::MetadataImage;
 use crate::control::events::DecisionCause;
 use crate::control::heartbeat::NodeReport;
 use crate::control::partition_change::{NO_LEADER, PartitionChange, TopicRules, change_partitions};
-use crate::health::{UnhealthyReason, ailment_record, epoch_record};
+use crate::health::{UnhealthyReason, ailment_record};
 use crate::limits::{NODES_MIN, STRAINED_SESSIONS_MAX};
 
 impl BrokerSessions {
-    pub(super) fn hear(&mut self, broker: i32, report: Option<&NodeReport>, now_ms: i64) {
+    pub(super) fn hear(&mut self, broker: i32, report: &NodeReport, now_ms: i64) {
         self.has_news |= self.evidence.take(broker, report);
-        match report {
-            Some(report) => self
-                .diagnosis
-                .take(broker, report, now_ms, self.evidence.now),
-            None => self.diagnosis.forget(broker),
-        }
+        self.diagnosis.take(broker, report, now_ms, self.evidence.now);
     }
 
     /// A node has joined. It opens its logs next, which may take minutes.
@@ -104,7 +99,6 @@ impl BrokerSessions {
     ) -> Vec<MetadataRecord> {
         self.cause = DecisionCause::Health(broker, ailment);
         let mut records = vec![
-            epoch_record(image.at.epoch),
             ailment_record(broker, ailment),
         ];
         if ailment.is_some() && image.ailment(broker).is_none() {

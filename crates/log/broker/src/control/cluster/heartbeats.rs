@@ -84,7 +84,7 @@ impl Heartbeats {
         let mut deposed = std::pin::pin!(peers.dialer.deposed(&link));
         loop {
             let now = Reading::now();
-            let beat = self.heartbeat(*phase.borrow_and_update(), link.version(), now);
+            let beat = self.heartbeat(*phase.borrow_and_update(), now);
             let answer = tokio::select! {
                 answer = self.call(&mut link, &beat) => answer,
                 () = &mut deposed => Err(End::Failed),
@@ -187,29 +187,27 @@ impl Heartbeats {
         }
     }
 
-    fn heartbeat(&self, phase: Phase, version: i16, now: Reading) -> Heartbeat {
+    fn heartbeat(&self, phase: Phase, now: Reading) -> Heartbeat {
         let Checkup { node, peers, .. } = &*self.checkup;
         let ailment = self.checkup.health().disk_ailment();
         let is_strained = self.checkup.health().is_strained();
-        // A controller that gets no report can only fence the node.
-        let is_stuck = version == 0 && ailment.is_some_and(UnhealthyReason::is_grave);
         // The offset is read first, so the reports are at least as new.
         let request = BrokerHeartbeatRequest {
             broker_id: peers.node_id,
             broker_epoch: peers.broker_epoch(),
             current_metadata_offset: node.metadata.load().at.offset,
-            want_fence: phase == Phase::Starting || is_stuck,
+            want_fence: phase == Phase::Starting,
             want_shut_down: phase == Phase::Stopping,
             ..BrokerHeartbeatRequest::default()
         };
-        let report = (version >= 1).then(|| NodeReport {
+        let report = NodeReport {
             is_strained,
             ailment,
             clock_ms: now.wall_ms,
             unreached: peers.reach.unreached(),
             replicas: node.partitions.reports.all(),
             damaged: node.partitions.reports.damaged(),
-        });
+        };
         Heartbeat { request, report }
     }
 
@@ -218,7 +216,7 @@ impl Heartbeats {
         Heartbeat { request, report }: &Heartbeat,
         response: &BrokerHeartbeatResponse,
     ) -> Duration {
-        let is_ailing = report.as_ref().is_some_and(|it| it.ailment.is_some());
+        let is_ailing = report.ailment.is_some();
         match request.want_shut_down || (response.is_fenced && !request.want_fence && !is_ailing) {
             true => HEARTBEAT_EAGER.min(self.interval),
             false => self.interval,

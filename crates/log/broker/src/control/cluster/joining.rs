@@ -100,6 +100,7 @@ impl Joined {
             write_meta(&**disk, dir, &meta)?;
         }
         let observer = base.catch_up(node_id, epoch)?;
+        base.wait(base.check_releases(&observer.fold.image))?;
         Ok(Self {
             node_id,
             address: host_and_port(&address),

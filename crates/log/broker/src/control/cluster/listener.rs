@@ -242,6 +242,8 @@ impl Front {
         if card.cluster_id != own.cluster_id {
             return Err(Refusal::OtherCluster);
         }
+        let image = self.checkup.get().map(|it| it.node.metadata.load_full());
+        card.check_release(image.as_deref())?;
         if card.directory == own.directory && card.incarnation != own.incarnation {
             return Err(Refusal::SameDirectory);
         }

@@ -5,6 +5,8 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use mainstem_metadata::control::is_recent_release;
+use mainstem_metadata::{Broker, MetadataImage};
 use mainstem_quorum::limits::session_ticks;
 use mainstem_quorum::{Quorum, QuorumMember, QuorumOptions, QuorumStore};
 use mainstem_security::tls::ClusterPeer;
@@ -292,6 +294,20 @@ impl Base {
             ));
             tokio::time::sleep(PROBE).await;
         }
+    }
+
+    /// Fails if another node of the cluster runs a release that is too old for a rolling upgrade.
+    pub(super) async fn check_releases(&self, image: &MetadataImage) -> Result<(), ClusterError> {
+        // A dead node delays a probe, so only a cluster with an old registration gets one.
+        let is_recent = |it: &Arc<Broker>| is_recent_release(it.features.iter().map(|row| &*row.0));
+        if image.brokers().all(is_recent) {
+            return Ok(());
+        }
+        let (round, own) = (self.probe().await, self.front.dialer.card());
+        let cards = round.answers.iter().filter_map(|(_, card)| card.as_ref().ok());
+        let mut members = cards.filter(|card| card.cluster_id == own.cluster_id);
+        let checked = members.try_for_each(|card| card.check_release(Some(image)));
+        checked.map_err(|refusal| ClusterError::NotAdmitted(refusal.to_string()))
     }
 
     /// Returns this node's id, and the epoch of the controller that has confirmed it.

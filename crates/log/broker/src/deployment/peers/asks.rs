@@ -1,4 +1,4 @@
-//! What replicas ask each other, whoever leads. Version 1 of the cluster's protocol has it, on the connection of a Probe.
+//! What replicas ask each other, whoever leads. It uses the connection of a Probe.
 
 use bytes::Bytes;
 use mainstem_protocol::Uuid;
@@ -42,14 +42,13 @@ impl From<Named> for (Uuid, i32) {
 }
 
 impl Peers {
-    /// `None` if the node doesn't answer, or speaks only version 0.
+    /// `None` if the node doesn't answer.
     pub(crate) async fn ask(&self, broker_id: i32, ask: &Ask) -> Option<Bytes> {
         self.dial_for_asks(broker_id).await?.ask(ask).await
     }
 
     pub(crate) async fn dial_for_asks(&self, broker_id: i32) -> Option<Link> {
-        let link = self.dial(broker_id, Purpose::Probe).await.ok();
-        link.filter(|link| link.version() >= 1)
+        self.dial(broker_id, Purpose::Probe).await.ok()
     }
 }
 

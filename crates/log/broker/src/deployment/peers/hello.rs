@@ -1,27 +1,25 @@
 //! Hello: the first request on every connection between nodes. It has Kafka's framing and a private key, and its body is JSON.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use mainstem_metadata::MetadataImage;
+use mainstem_metadata::control::is_recent_release;
 use mainstem_protocol::Uuid;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 const KEY: i16 = 10_000;
-/// The version of the frame. Release 0.3 accepts no other, so the nodes agree on everything else through their cards.
+/// The version of the frame. The nodes agree on everything else through their cards.
 const VERSION: i16 = 0;
-/// The newest version of the cluster's protocol that this node speaks. It also speaks all earlier ones, and a connection has the lower
-/// of its two nodes'.
-///
-/// | version | release | adds |
-/// |---|---|---|
-/// | 0 | 0.3 | |
-/// | 1 | 0.4 | the report after a heartbeat, and [`super::asks`] |
-pub(crate) const PROTOCOL: i16 = 1;
+/// The version of the cluster's protocol. Its messages are those of [`PREVIOUS_PROTOCOL`].
+pub(crate) const PROTOCOL: i16 = 2;
+/// That of releases 0.4 and 0.5. Only their registrations tell them apart.
+const PREVIOUS_PROTOCOL: i16 = 1;
 
 /// What a connection is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Purpose {
-    /// The exchange of cards. From version 1 on, asks may follow.
+    /// The exchange of cards. Asks may follow.
     Probe,
     /// Asks the active controller for a place in the cluster.
     Join,
@@ -64,6 +62,25 @@ pub(crate) struct Card {
     /// Its [`PROTOCOL`].
     #[serde(default)]
     pub(crate) protocol: i16,
+}
+
+impl Card {
+    /// Refuses a node whose release is too old for a rolling upgrade. The refusal is text, so that the old node can print it too.
+    pub(crate) fn check_release(&self, image: Option<&MetadataImage>) -> Result<(), Refusal> {
+        let registered = image.zip(self.node_id).and_then(|(image, id)| image.broker(id));
+        let is_recent = match self.protocol {
+            ..PREVIOUS_PROTOCOL => false,
+            PREVIOUS_PROTOCOL => registered.is_none_or(|it| is_recent_release(it.features.iter().map(|row| &*row.0))),
+            _ => true,
+        };
+        if is_recent {
+            return Ok(());
+        }
+        let address = self.address.as_deref().unwrap_or("an unknown address");
+        Err(Refusal::NotAdmitted(format!(
+            "the node at {address} has a release before 0.5, and a rolling upgrade to 0.6 starts only at 0.5; stop all nodes, and then start all of them with 0.6"
+        )))
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]

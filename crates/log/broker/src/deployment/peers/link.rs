@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::hello::{self, Hello, HelloError, PROTOCOL, Refusal, Welcome};
+use super::hello::{self, Hello, HelloError, Refusal, Welcome};
 use super::limits::{CONNECT, FRAME_BYTES_MAX, HELLO_BYTES_MAX, READ_STEP_BYTES};
 
 const CLIENT_ID: Str = Str::from_static("mainstem-node");
@@ -86,23 +86,19 @@ impl Link {
             write_frame(&mut stream, hello::encode(hello)).await?;
             let mut welcome: Welcome =
                 hello::decode(read_frame(&mut stream, HELLO_BYTES_MAX).await?)?;
-            match welcome.refusal.take() {
-                Some(refusal) => Err(refusal.into()),
-                None => Ok(Self {
-                    stream,
-                    local_ip,
-                    correlation_id: 0,
-                    welcome,
-                    transfer: Default::default(),
-                }),
+            if let Some(refusal) = welcome.refusal.take() {
+                return Err(refusal.into());
             }
+            welcome.card.check_release(None)?;
+            Ok(Self {
+                stream,
+                local_ip,
+                correlation_id: 0,
+                welcome,
+                transfer: Default::default(),
+            })
         };
         timeout(CONNECT, greet).await?
-    }
-
-    /// The version of the cluster's protocol that both nodes speak.
-    pub(crate) fn version(&self) -> i16 {
-        PROTOCOL.min(self.welcome.card.protocol)
     }
 
     /// Sends a request and waits for its response. If this future is dropped, the link must be dropped too.

@@ -10,7 +10,6 @@ use mainstem_backup::{
     BackupEpoch, BucketError, KeyPrefix, ObjectRef, Packs, PartitionHead, Read, RetentionPolicy,
     StoreFuture, Upload, UploadSource, head_store,
 };
-use mainstem_metadata::control::has_only_release_5;
 use mainstem_metadata::{MetadataImage, backup as keys};
 use mainstem_stdx::lock;
 use serde::{Deserialize, Serialize};
@@ -88,7 +87,7 @@ pub(super) async fn upload_all(
     }
     keyed.sort_by(|one, other| one.0.cmp(&other.0));
     let folder = head_store::folder(&image, &node.cluster_id);
-    let packs = (changed > UNPACKED_MAX && has_only_release_5(&image))
+    let packs = (changed > UNPACKED_MAX)
         .then(|| Arc::new(Packs::new(&bucket.store, &folder, &stamp, node.node_id)));
     let uploads = Uploads {
         stamp,
