@@ -30,6 +30,12 @@ pub const RECEIPTS_TOPIC: &str = "mainstem.http-receipts";
 pub const CONNECT_TOPICS: [&str; 3] = ["connect-configs", "connect-offsets", "connect-status"];
 /// Every topic that starts with this belongs to a product. So do the groups and transactional ids of jobs.
 pub const PREFIX: &str = "mainstem.";
+/// The number of this release: 6 for 0.6. Nodes and workers tell it each other.
+pub const RELEASE: i16 = 6;
+/// The feature whose highest level is the [`RELEASE`] of a node.
+pub const RELEASE_FEATURE: &str = "mainstem.release";
+/// The private type of resource that has the health of nodes and the cluster's events.
+pub const CLUSTER_STATE_RESOURCE: i8 = 65;
 /// The property of a topic with the columns that `produce` has found in its files.
 pub const COLUMNS_PROPERTY: &str = "mainstem.columns";
 /// A property that only DescribeConfigs has, on request: the topic's id, the id of the first topic that had its offsets, and its phase as a mirror.

@@ -313,9 +313,8 @@ impl Sink for ClickHouseSink {
         !self.server.settings.is_upsert
     }
 
-    fn stamp_commit(&mut self, stamp: i64) -> bool {
+    fn stamp_commit(&mut self, stamp: i64) {
         self.stamp = stamp;
-        true
     }
 
     fn commit<'a>(&'a mut self, _: &'a [Position]) -> Pending<'a, Commit> {

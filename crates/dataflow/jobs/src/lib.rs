@@ -25,6 +25,7 @@ mod sink;
 mod state;
 mod status;
 mod task;
+pub mod upgrade;
 pub mod worker;
 
 pub use body::calls::{CallUsage, PendingCalls};

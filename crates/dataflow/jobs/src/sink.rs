@@ -100,9 +100,7 @@ pub trait JobSink<Cause = String> {
     }
 
     /// See [`mainstem_plugin::Sink::stamp_commit`].
-    fn stamp_commit(&mut self, _stamp: i64) -> bool {
-        false
-    }
+    fn stamp_commit(&mut self, _stamp: i64) {}
 
     /// True if the commit can't wait for the rest of the step, because the sink takes long for each record.
     fn is_congested(&self) -> bool {

@@ -86,7 +86,7 @@ impl JobState {
         self.committed.release();
         // Merging two trees passes over both.
         match entries.len() > self.changes.len() / 4 {
-            true => self.changes.append(&mut entries.collect()),
+            true => self.changes.append(&mut entries.into_iter().collect()),
             false => self.changes.extend(entries),
         }
     }

@@ -86,10 +86,7 @@ pub trait Sink {
     }
 
     /// Gives such a sink a number for its next commit. A repeat after a crash has the same one, and a replay of the same offsets has another.
-    /// Returns true if the sink uses it.
-    fn stamp_commit(&mut self, _stamp: i64) -> bool {
-        false
-    }
+    fn stamp_commit(&mut self, _stamp: i64) {}
 
     /// Stores the buffered records. A sink that keeps positions stores them in the same atomic step, even without records and even if they fall.
     fn commit<'a>(&'a mut self, positions: &'a [Position]) -> Pending<'a, Commit>;

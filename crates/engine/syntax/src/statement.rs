@@ -49,7 +49,7 @@ use mainstem_rows::schema::{Format, TopicSchema};
 pub use options::WithOptions;
 pub use postgres::parse_postgres;
 pub use relations::{SCHEMAS, relations};
-pub use renaming::{with_column, with_input, with_name};
+pub use renaming::{with_column, with_default_option, with_input, with_name};
 pub use service::{FunctionService, locate_calls};
 pub use type_names::meaning as type_meaning;
 pub use watermark::{WatermarkClause, span};

@@ -11,7 +11,7 @@ use serde_json::Value;
 pub const VERSION_FIELD: &str = "version";
 
 /// The version that this release writes. It also reads all earlier ones.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FormatVersion(pub u64);
 
 /// Why a stored value can't be used.
@@ -61,13 +61,13 @@ impl FormatVersion {
 
     /// Reads an object.
     pub fn decode<T: DeserializeOwned>(self, stored: &[u8]) -> Result<T, StoredValueError> {
-        #[derive(Deserialize)]
-        struct Head {
-            version: Option<u64>,
-        }
-        let Head { version } = serde_json::from_slice(stored)?;
-        self.check(version.unwrap_or(1))?;
+        self.check(version_of(stored)?)?;
         Ok(serde_json::from_slice(stored)?)
+    }
+
+    /// True for an object of this version or an earlier one.
+    pub fn reads(self, stored: &[u8]) -> bool {
+        version_of(stored).is_ok_and(|found| found <= self.0)
     }
 
     /// Writes a new object.
@@ -93,6 +93,15 @@ impl FormatVersion {
         }
         value.to_string().into_bytes()
     }
+}
+
+fn version_of(stored: &[u8]) -> serde_json::Result<u64> {
+    #[derive(Deserialize)]
+    struct Head {
+        version: Option<u64>,
+    }
+    let Head { version } = serde_json::from_slice(stored)?;
+    Ok(version.unwrap_or(1))
 }
 
 /// One field of an object that is unreadable as a whole. The default if the field is unreadable too.

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use mainstem_stdx::units;
 
 /// Milliseconds since 1970.
@@ -35,10 +35,10 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 /// Reads a point in time as milliseconds since 1970: `-1h`, `now`, `today`, `yesterday`, `2026-01-01`, `2026-01-01T08:00`,
 /// `2026-01-01T08:00Z`, or the milliseconds themselves.
 pub fn time(text: &str) -> Result<i64, String> {
-    at(text, &Zoned::now())
+    at(text, &ZonedDateTime::now())
 }
 
-fn at(text: &str, now: &Zoned) -> Result<i64, String> {
+fn at(text: &str, now: &ZonedDateTime) -> Result<i64, String> {
     let wrong = || {
         format!(
             "{text:?} is not a time; write -1h, today, 2026-01-01, 2026-01-01T08:00Z or milliseconds"
@@ -83,7 +83,7 @@ fn at(text: &str, now: &Zoned) -> Result<i64, String> {
 
 fn local(civil: DateTime, zone: &TimeZone) -> Option<i64> {
     civil
-        .to_zoned(zone.clone())
+        .to_zoned_datetime(zone.clone())
         .ok()
         .map(|zoned| zoned.timestamp().as_millisecond())
 }

@@ -59,8 +59,8 @@ pub use errors::TopicNameError;
 pub use events::{DecisionCause, DecisionLog, Predecessor, narrate};
 pub use features::{
     ELR_FEATURE, Feature, FirstLevelError, GROUP_FEATURE, KRAFT_FEATURE, METADATA_FEATURE,
-    METADATA_VERSION, MIRROR_FEATURE, SHARE_FEATURE, STREAMS_FEATURE, SUPPORTED_FEATURES,
-    StoredLevelError, TIER_FEATURE, TRANSACTION_FEATURE, RELEASE_FEATURE, check_first_levels,
+    METADATA_VERSION, MIRROR_FEATURE, RELEASE_FEATURE, SHARE_FEATURE, STREAMS_FEATURE,
+    SUPPORTED_FEATURES, StoredLevelError, TIER_FEATURE, TRANSACTION_FEATURE, check_first_levels,
     check_stored_level, first_levels, is_recent_release, supported_features,
 };
 pub use heartbeat::{Heartbeat, HeartbeatResponse, LogEnd, LossRisk, NodeReport, ReplicaReport};

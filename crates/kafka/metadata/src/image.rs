@@ -33,7 +33,7 @@ use mainstem_access::own_names::is_internal;
 use mainstem_protocol::{Str, Uuid};
 
 use crate::config::TopicTable;
-use crate::health::{self, UnhealthyReason};
+use crate::health::UnhealthyReason;
 pub use acls::{Acls, read_acl};
 pub use apply::ApplyError;
 pub use quotas::{AppliedQuota, ClientQuotas, EntityName, QuotaEntity, QuotaKey};

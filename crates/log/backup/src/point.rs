@@ -10,7 +10,6 @@ use mainstem_protocol::messages::MetadataRecord;
 use serde::{Deserialize, Serialize};
 
 use crate::error::BucketError;
-use crate::head::PartitionHead;
 use crate::head_store;
 use crate::key_prefix::BackupEpoch;
 use crate::limits::VERSION;

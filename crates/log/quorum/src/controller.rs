@@ -52,7 +52,6 @@ impl Controller {
             .map_or(-1, |quorum_member| quorum_member.node_id);
         let change = leader_change(draft.next_batch(), now_ms, leader_id, &voters);
         draft.add_control(change.map_err(QuorumError::encode)?);
-        let adopted = Vec::from_iter(draft.image.adopt_ailments());
         let predecessor = voter.take_predecessor();
         let fate = match predecessor {
             None => Predecessor::Unknown,
@@ -62,12 +61,13 @@ impl Controller {
         };
         let story = narrate(
             &draft.image,
-            &adopted,
+            &[],
             DecisionCause::Controller(leader_id, fate),
             now_ms,
         );
-        let added = draft.add(&adopted).and_then(|()| draft.tell(story));
-        added.map_err(|code| QuorumError::encode(code.name()))?;
+        draft
+            .tell(story)
+            .map_err(|code| QuorumError::encode(code.name()))?;
         let mut sessions = BrokerSessions::new(&draft.image, ticks);
         if let Some((node_id, silence)) = predecessor {
             // Its session counts from its last message. If it is alive after all, it needs a moment to find this node.

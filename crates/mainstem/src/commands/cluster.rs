@@ -126,7 +126,7 @@ async fn show(global: &Global) -> Result<(), Failure> {
         ]
     });
     rows(global, &columns, &features.collect::<Vec<_>>())?;
-    if upgrade::is_due(&client, &cluster.features).await {
+    if upgrade::is_due(&cluster.features) {
         say(
             global,
             "some features are below their highest level; raise them: mainstem cluster upgrade",

@@ -97,11 +97,11 @@ impl Service {
             checks_owners: self.options.is_on_node,
             site: self.site.clone(),
         };
-        TeamMember {
-            id: self.options.id.clone(),
-            name: self.options.address.clone(),
-            abilities: abilities.encode(),
-        }
+        TeamMember::new(
+            self.options.id.clone(),
+            self.options.address.clone(),
+            abilities.encode(),
+        )
     }
 
     pub(crate) async fn cluster(&self) -> Result<&Cluster, RequestError> {

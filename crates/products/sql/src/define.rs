@@ -15,10 +15,13 @@ use mainstem_exec::sink::SinkJob;
 use mainstem_jobs::Body;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::{ErrorClass, SqlError};
-use mainstem_syntax::statement::{Name, ObjectKind, WithOptions, kind_of, same_text};
+use mainstem_syntax::statement::{Name, ObjectKind, WithOptions, same_text};
 use mainstem_views::body::ViewBody;
 
-use crate::catalog::definitions::{Catalog, Definition};
+use crate::catalog::definitions::{
+    Catalog, Definition, Details, Expansion, InsertDetails, QueryDetails, SinkDetails,
+    TopicDetails, ViewDetails,
+};
 use crate::jobs::flink::{Schemas, Script};
 use crate::jobs::stored_sink::stored_sink;
 use crate::jobs::view::View;
@@ -43,11 +46,7 @@ pub(crate) struct Query {
 
 impl Draft<'_> {
     pub(crate) fn topic(&self, schema: TopicSchema) -> Definition {
-        let kind = kind_of(&schema);
-        Definition {
-            schema: Some(schema),
-            ..self.definition(kind)
-        }
+        self.stated(Definition::of_topic(schema, TopicDetails::default()))
     }
 
     pub(crate) fn view(
@@ -67,9 +66,7 @@ impl Draft<'_> {
         options: WithOptions,
         may_store: &dyn Fn(&str) -> bool,
     ) -> Result<(Definition, Query), SqlError> {
-        let Expanded {
-            views, functions, ..
-        } = self.catalog.expand(&mut query)?;
+        let expansion = self.catalog.expand(&mut query)?.expansion;
         let mut view = View::new(name, query, options, self.catalog.topics())?;
         check_topic(name, &view.topic, self.catalog)?;
         let (body, result) = view.plan_or_store(may_store)?;
@@ -85,20 +82,19 @@ impl Draft<'_> {
         } else {
             body.check_bounds()?;
         }
+        let details = ViewDetails {
+            query: query_details(expansion, &body, result.closed.is_some() && !is_on_flink),
+            is_on_flink,
+            stores_sources: view.stores_sources,
+            is_switched: false,
+            has_retention: view.retention.is_some(),
+            commit_group: view.commit_group.clone(),
+        };
         let definition = Definition {
             schema: Some(result.clone()),
             dead_letters: view.dead_letters.clone(),
             reads: body.reads(),
-            is_sorted: result.closed.is_some() && !is_on_flink,
-            is_on_flink,
-            stores_sources: view.stores_sources,
-            has_retention: view.retention.is_some(),
-            commit_group: view.commit_group.clone(),
-            has_late_topic: !body.timing().topics.is_empty(),
-            views,
-            functions,
-            edition: body.edition,
-            ..self.definition(ObjectKind::View)
+            ..self.definition(Details::View(details))
         };
         Ok((definition, Query { view, body, result }))
     }
@@ -124,8 +120,7 @@ impl Draft<'_> {
     ) -> Result<(Definition, Query), SqlError> {
         let result = self.rows(into)?;
         let Expanded {
-            views,
-            functions,
+            expansion,
             services,
         } = self
             .catalog
@@ -143,17 +138,15 @@ impl Draft<'_> {
         check_target(self.catalog, into, &reads)?;
         let (body, rows) = view.plan()?;
         body.check_bounds()?;
+        let details = InsertDetails {
+            query: query_details(expansion, &body, rows.closed.is_some()),
+            writes: into.text.clone(),
+            calls_services: !view.services.is_empty(),
+        };
         let definition = Definition {
             dead_letters: view.dead_letters.clone(),
             reads,
-            is_sorted: rows.closed.is_some(),
-            has_late_topic: !body.timing().topics.is_empty(),
-            writes: Some(into.text.clone()),
-            calls_services: !view.services.is_empty(),
-            views,
-            functions,
-            edition: body.edition,
-            ..self.definition(ObjectKind::Insert)
+            ..self.definition(Details::Insert(details))
         };
         Ok((definition, Query { view, body, result }))
     }
@@ -168,10 +161,12 @@ impl Draft<'_> {
         check_file(name, &sink, self.catalog)?;
         check_alone(name, &sink, self.catalog)?;
         let definition = Definition {
-            file: sink.file(),
             dead_letters: sink.dead_letters.clone(),
             reads: vec![from.text.clone()],
-            ..self.definition(ObjectKind::Sink)
+            ..self.definition(Details::Sink(SinkDetails {
+                file: sink.file(),
+                ..SinkDetails::default()
+            }))
         };
         Ok((definition, sink))
     }
@@ -182,13 +177,26 @@ impl Draft<'_> {
         rows.ok_or_else(|| unknown(name, self.catalog))
     }
 
-    pub(crate) fn definition(&self, kind: ObjectKind) -> Definition {
+    fn definition(&self, details: Details) -> Definition {
+        self.stated(Definition::new(details))
+    }
+
+    fn stated(&self, definition: Definition) -> Definition {
         Definition {
             statement: self.statement.to_owned(),
             directory: self.directory.display().to_string(),
-            is_since_release_5: matches!(kind, ObjectKind::View | ObjectKind::Insert),
-            ..Definition::new(kind)
+            ..definition
         }
+    }
+}
+
+fn query_details(expansion: Expansion, body: &ViewBody, is_sorted: bool) -> QueryDetails {
+    QueryDetails {
+        expansion,
+        edition: body.edition,
+        is_sorted,
+        has_late_topic: !body.timing().topics.is_empty(),
+        has_raw_keys: false,
     }
 }
 
@@ -197,7 +205,7 @@ pub(crate) fn unknown(name: &Name, catalog: &Catalog) -> SqlError {
         return error.at(name.place);
     }
     if let Some(found) = catalog.get(&name.text) {
-        if found.kind == ObjectKind::PlainView {
+        if found.kind() == ObjectKind::PlainView {
             let error = SqlError::new(format!(
                 "{} is a plain VIEW, which stores no rows",
                 name.text
@@ -206,7 +214,8 @@ pub(crate) fn unknown(name: &Name, catalog: &Catalog) -> SqlError {
         }
         let message = format!(
             "{} is a {}, not a source, table or view",
-            name.text, found.kind
+            name.text,
+            found.kind()
         );
         return SqlError::new(message).at(name.place);
     }
@@ -239,9 +248,9 @@ pub(crate) fn check_target(
     let is_written = topic.is_some_and(|topic| {
         catalog
             .over(topic)
-            .any(|(_, other)| other.kind == ObjectKind::View)
+            .any(|(_, other)| other.kind() == ObjectKind::View)
     });
-    if !matches!(target.kind, ObjectKind::Source | ObjectKind::Table) || is_written {
+    if !matches!(target.kind(), ObjectKind::Source | ObjectKind::Table) || is_written {
         let message = format!("a view writes to {}, so nothing else can", into.text);
         return Err(SqlError::new(message)
             .of(ErrorClass::WrongKind)
@@ -271,7 +280,7 @@ fn check_file(name: &Name, sink: &SinkJob, catalog: &Catalog) -> Result<(), SqlE
         false => catalog.sinks_to(&path, table_of).collect(),
     };
     let shares = |(other, definition): &(&str, &Definition)| {
-        *other != name.text && definition.file.as_ref() == Some(&file)
+        *other != name.text && definition.file() == Some(&*file)
     };
     match others.into_iter().find(shares) {
         Some((other, _)) => {
@@ -303,7 +312,7 @@ fn check_alone(name: &Name, sink: &SinkJob, catalog: &Catalog) -> Result<(), Sql
 /// Fails if a job's dead letters would flow back into it, or mix with its result.
 pub(crate) fn check_dead_letters(job: &Definition, catalog: &Catalog) -> Result<(), SqlError> {
     let origins = LazyCell::new(|| catalog.origins(job.reads.clone()));
-    let is_used = |name: &str| job.writes.as_deref() == Some(name) || origins.contains(name);
+    let is_used = |name: &str| job.writes() == Some(name) || origins.contains(name);
     let is_own = job
         .schema
         .as_ref()

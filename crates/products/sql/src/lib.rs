@@ -18,7 +18,6 @@ mod session;
 mod tests;
 
 pub use catalog::definitions::DEFINITIONS;
-pub use catalog::definitions::level::{enable_groups, is_apache_kafka, lacks_groups};
 pub use catalog::definitions::trial::FlinkTrial;
 pub use catalog::permission::{PermissionError, allows_topic, is_admin, require_topic};
 pub use datafusion::arrow;

@@ -71,8 +71,8 @@ pub(crate) const INSERT_TARGET_AGE: Duration = Duration::from_secs(1);
 /// A catalog lists so many loaded files with their columns, and looks for them among so many topics. Each costs a sample.
 pub const BROWSED_FILES_MAX: usize = 50;
 pub const BROWSED_TOPICS_MAX: usize = 1000;
-/// How long an upgrade waits for a rebalance of the workers. That is longer than their session.
-pub(crate) const TEAM_WAIT: Duration = Duration::from_secs(15);
+/// How often a worker checks whether the upgrade of its cluster is complete, so that it can migrate the definitions.
+pub(crate) const MIGRATION_LOOK: Duration = Duration::from_secs(2);
 /// If more jobs of a worker have new counters, it writes only some whole reports each second, in turn.
 pub(crate) const FEW_BUSY_JOBS: usize = 8;
 pub(crate) const REPORTS_PER_SECOND: usize = 4;

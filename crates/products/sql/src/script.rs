@@ -19,7 +19,7 @@ use mainstem_syntax::statement::{FunctionDefinition, Name, ObjectKind, Parsed, S
 use mainstem_views::planned::{ColumnLineage, Explained};
 use mainstem_views::registry::derive;
 
-use crate::catalog::definitions::{Catalog, Definition};
+use crate::catalog::definitions::{Catalog, Definition, Details};
 use crate::define::disorder::Disorder;
 use crate::define::function::{check_alone, key};
 use crate::define::{Draft, Query, check_dead_letters};
@@ -177,7 +177,10 @@ impl Script {
     fn add_database(&mut self, name: &Name, text: &str) -> Result<(), SqlError> {
         let source = Definition {
             statement: text.to_owned(),
-            ..Definition::new(ObjectKind::Source)
+            ..Definition::new(Details::Connector {
+                is_source: true,
+                is_dropped: false,
+            })
         };
         properties(&name.text, &source)?;
         match self.databases.insert(name.text.clone(), source.statement) {
@@ -281,11 +284,11 @@ impl Planned {
         Self {
             index,
             name: name.text.clone(),
-            kind: definition.kind,
+            kind: definition.kind(),
             text: parsed.text.clone(),
             parsed: parsed.clone(),
             reads: definition.reads.clone(),
-            writes: definition.writes.clone(),
+            writes: definition.writes().map(str::to_owned),
             schema: definition.schema.clone(),
             dead_letters: definition.is_job().then(|| definition.dead_letters.clone()),
             destination: None,

@@ -379,7 +379,7 @@ impl Session {
             // A declaration takes the place of guessed columns.
             other => other.created().filter(|it| {
                 let found = catalog.get(&it.text).or(catalog.connector(&it.text));
-                found.is_some_and(|it| !it.is_inferred)
+                found.is_some_and(|it| !it.is_inferred())
             }),
         };
         let Some(Name { text, .. }) = name else {

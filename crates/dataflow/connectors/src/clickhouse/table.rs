@@ -285,7 +285,10 @@ impl Table {
 
     /// Fails unless a row with this key replaces exactly the earlier one.
     pub(super) fn check_upserts(&self, key: &[&str]) -> Result<(), Error> {
-        let is_same = self.sorting_key.iter().eq(key.iter().copied().collect());
+        let is_same = self
+            .sorting_key
+            .iter()
+            .eq(key.iter().copied().collect::<BTreeSet<_>>());
         let version = self.engine_columns()[0].map(|at| &*self.columns[at].type_name);
         match self.engine.ends_with("ReplacingMergeTree") && is_same && version == Some("UInt64") {
             true => Ok(()),

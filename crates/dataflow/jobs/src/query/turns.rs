@@ -39,7 +39,7 @@ impl<'m, L: JobLog, B: Body> Work<Member<'m, L>> for Query<B> {
         log: &mut Member<'m, L>,
         state_store: &mut StateStore,
     ) -> Result<(), JobError> {
-        match state_store.progress.group().cloned() {
+        match state_store.progress.group.clone() {
             Some(stored) if Some(&stored) == log.group_id() => log.commit_with_group(),
             Some(stored) => state_store.fence(log, &stored).await?,
             None => {}

@@ -1,6 +1,6 @@
 //! Decides for each key whether the two ends agree.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use mainstem_plugin::{Effect, Error, RowFingerprint, Unchecked};
 
@@ -272,7 +272,7 @@ impl Key {
             let may_be_lost = |row: &Row| row.is_exclusive && row.cell(*column).is_none();
             known.peek().is_some() && known.all(|it| it != cell) && !self.rows().any(may_be_lost)
         };
-        Vec::from_iter(all.map(|it| it.0).filter(differs).collect())
+        Vec::from_iter(all.map(|it| it.0).filter(differs).collect::<BTreeSet<_>>())
     }
 
     /// True if the row depends on the order of its partitions. It doesn't if they agree, or set different columns.

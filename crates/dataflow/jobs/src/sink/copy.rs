@@ -379,8 +379,14 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
             let place = (position.topic.clone(), position.partition);
             let (from, next) = (self.stored[&place], position.next);
             if from < next {
-                self.book
-                    .set_extent(&place, CommitRange { from, next, stamp: Some(stamp) });
+                self.book.set_extent(
+                    &place,
+                    CommitRange {
+                        from,
+                        next,
+                        stamp: Some(stamp),
+                    },
+                );
                 // The next proof stores the extents.
                 self.proved_at = None;
             }

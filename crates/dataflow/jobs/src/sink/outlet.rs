@@ -98,8 +98,8 @@ impl Outlet {
     }
 
     /// See [`plugin::Sink::stamp_commit`].
-    pub fn stamp_commit(&mut self, stamp: i64) -> bool {
-        self.sink.stamp_commit(stamp)
+    pub fn stamp_commit(&mut self, stamp: i64) {
+        self.sink.stamp_commit(stamp);
     }
 
     pub fn is_due(&self, since: Duration) -> bool {

@@ -1,10 +1,10 @@
 //! Stores a text that has a line for each partition: as one entry, or with an entry for each line.
 //!
-//! In the second form, a step writes only the lines that it has changed. The text `"2 7 0\nid orders 0 1200\n"` becomes:
+//! In the second form, a step writes only the lines that it has changed. The text `"3 7 0 -\nid orders 0 1200\n"` becomes:
 //!
 //! | key | value |
 //! |---|---|
-//! | `progress` | `2 7 0\n` |
+//! | `progress` | `3 7 0 -\n` |
 //! | `progress/id orders 0` | `1200` |
 
 use std::collections::BTreeMap;

@@ -56,7 +56,7 @@ async fn group_of(cluster: &Cluster, job: &Job) -> Result<Option<Str>, ClientErr
             last = records.iter().rev().find_map(progress_in).or(last);
         }
         if let Some(progress) = last {
-            return Ok(progress.group().cloned());
+            return Ok(progress.group);
         }
         (end, size) = (first, size * 4);
     }

@@ -148,8 +148,8 @@ impl StateStore {
             None => snapshot::find(log, topic).await?,
         };
         self.offsets = range.end.abs_diff(start);
-        let start = [(place.clone(), start)].collect::<BTreeMap<_, _>>();
-        log.assign(&[(topic.name.clone(), topic.clone())].collect(), &start);
+        let start = BTreeMap::from([(place.clone(), start)]);
+        log.assign(&[(topic.name.clone(), topic.clone())].into(), &start);
         let (stamp, mut found_at) = (stamp.map(|it| Bytes::from(it.encode())), None);
         while log
             .positions()
@@ -188,7 +188,7 @@ impl StateStore {
         let stored = PROGRESS
             .get(&self.runtime)
             .and_then(|it| Progress::decode(&it));
-        let Some(mut progress) = stored.filter(|it| it.group().is_some()) else {
+        let Some(mut progress) = stored.filter(|it| it.group.is_some()) else {
             return Ok(());
         };
         progress.group = None;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use mainstem_access::own_names::RELEASE;
 use mainstem_client::{
     Assigning, Assignor, Cluster, GroupError, GroupEvent, GroupMember, GroupProtocol,
     MemberOptions, Membership,
@@ -21,8 +22,6 @@ pub use assign::assign;
 
 /// The group of SQL's workers, and the protocol type of all groups of workers.
 pub const WORKERS: &str = "mainstem-jobs";
-/// The number of this release: 6 for 0.6.
-pub const RELEASE: i16 = RELEASE_FEATURE.max;
 /// It begins a line of its own after a worker's. That has no tab, so release 0.5 skips it.
 const RELEASE_PREFIX: &str = "release ";
 /// A worker that is silent for so long has ended, and its jobs move. Kafka accepts no shorter time by default.
@@ -41,11 +40,21 @@ pub struct TeamMember {
     pub name: String,
     /// What it can do, for those who decide which jobs suit it.
     pub abilities: String,
-    /// The number of its release, such as [`RELEASE`]. `None` before 0.6.
+    /// The number of its release, such as 6 for 0.6. `None` before 0.6.
     pub release: Option<i16>,
 }
 
 impl TeamMember {
+    /// A worker of this release.
+    pub fn new(id: String, name: String, abilities: String) -> Self {
+        Self {
+            id,
+            name,
+            abilities,
+            release: Some(RELEASE),
+        }
+    }
+
     /// True if it can't read the formats that this release adds.
     pub fn is_outdated(&self) -> bool {
         self.release < Some(RELEASE)
@@ -225,7 +234,11 @@ fn line(worker: &TeamMember) -> String {
     let plain = |text: &str| text.replace(['\n', '\t'], " ");
     let (name, abilities) = (plain(&worker.name), plain(&worker.abilities));
     let release = worker.release.map(|it| format!("{RELEASE_PREFIX}{it}\n"));
-    format!("{}\t{name}\t{abilities}\n{}", worker.id, release.unwrap_or_default())
+    format!(
+        "{}\t{name}\t{abilities}\n{}",
+        worker.id,
+        release.unwrap_or_default()
+    )
 }
 
 /// A line for each worker, in order.
@@ -244,7 +257,9 @@ pub fn decode(everybody: &[u8]) -> Vec<TeamMember> {
             id: parts.next()?,
             name: parts.next()?,
             abilities: parts.next().unwrap_or_default(),
-            release: next.strip_prefix(RELEASE_PREFIX).and_then(|it| it.parse().ok()),
+            release: next
+                .strip_prefix(RELEASE_PREFIX)
+                .and_then(|it| it.parse().ok()),
         })
     };
     let following = text.lines().skip(1).chain([""]);
@@ -258,9 +273,8 @@ mod tests {
     #[test]
     fn every_worker_learns_who_the_workers_are() {
         let worker = |id: &str, name: &str| TeamMember {
-            id: id.to_owned(),
-            name: name.to_owned(),
-            abilities: "flies".to_owned(),
+            release: (id != "a").then_some(RELEASE),
+            ..TeamMember::new(id.to_owned(), name.to_owned(), "flies".to_owned())
         };
         let member = |id: &str, name: &str| GroupMember {
             id: Str::from("member"),

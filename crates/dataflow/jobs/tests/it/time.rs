@@ -400,7 +400,7 @@ fn a_step_writes_as_much_with_a_thousand_partitions_as_with_a_hundred() {
         let progress = new
             .iter()
             .find(|it| it.key.as_deref() == Some(b"\0progress"));
-        assert_eq!(progress.unwrap().value.as_deref(), Some(&b"2 2 0\n"[..]));
+        assert_eq!(progress.unwrap().value.as_deref(), Some(&b"3 2 0 -\n"[..]));
         let parts = new.iter().flat_map(|it| [&it.key, &it.value]);
         parts.flatten().map(Bytes::len).sum::<usize>()
     });

@@ -104,7 +104,7 @@ impl Claims {
         partitions: &[Arc<Partition>],
     ) -> Result<Vec<Position>, SinkError> {
         // Two claims in different orders would deadlock.
-        let partitions = partitions.collect::<BTreeSet<_>>();
+        let partitions = BTreeSet::from_iter(partitions);
         let (mut epochs, mut positions) = (BTreeMap::new(), Vec::new());
         let stored = Stored {
             table: &self.table,

@@ -164,7 +164,7 @@ impl Rows {
                 rows => rows?,
             };
             bytes += rows.iter().flatten().map(size).sum::<usize>();
-            let found = rows
+            let found: BTreeMap<_, _> = rows
                 .iter()
                 .map(|row| {
                     let names = self.columns.iter().map(|it| it.name.clone());

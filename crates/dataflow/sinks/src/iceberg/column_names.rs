@@ -31,7 +31,7 @@ impl ColumnNames {
         let paths = paths(table);
         Self {
             folded: paths.iter().map(|path| fold(path)).collect(),
-            paths: paths.collect(),
+            paths: paths.into_iter().collect(),
         }
     }
 

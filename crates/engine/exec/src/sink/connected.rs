@@ -176,10 +176,10 @@ impl mainstem_jobs::JobSink for Connected<'_> {
         self.outlet.as_ref().is_some_and(Outlet::repeats_commits)
     }
 
-    fn stamp_commit(&mut self, stamp: i64) -> bool {
-        self.outlet
-            .as_mut()
-            .is_some_and(|it| it.stamp_commit(stamp))
+    fn stamp_commit(&mut self, stamp: i64) {
+        if let Some(outlet) = &mut self.outlet {
+            outlet.stamp_commit(stamp);
+        }
     }
 
     async fn commit(&mut self, positions: &[InputPosition]) -> Result<Vec<Refused>, Error> {

@@ -529,5 +529,5 @@ fn skip_comment(input: &mut Input<'_>) -> Result<(), SqlError> {
 fn is_typed(options: &mut WithOptions, is_derived: bool, format: Format) -> Result<bool, SqlError> {
     let choices = [("text", false), ("typed", true)];
     let has_option = is_derived && format.schema_type().is_some();
-    Ok(has_option && options.choose("nested", &choices)? == Some(true))
+    Ok(has_option && options.choose("nested", &choices)? != Some(false))
 }

@@ -1,4 +1,4 @@
-//! Rewrites stored statements for `RENAME` and `ADD COLUMN`. The rest of their text stays as it was written.
+//! Rewrites stored statements for `RENAME`, `ADD COLUMN` and migrations. The rest of their text stays as it was written.
 
 use mainstem_rows::schema::identifier;
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
@@ -15,22 +15,27 @@ pub fn with_name(text: &str, name: &str, topic: Option<&str>) -> Result<String, 
     input.expect("CREATE")?;
     super::kind(&mut input)?;
     let old = input.parser.peek_token_ref().span;
-    let mut edits = vec![(old, identifier(name))];
-    let Some(topic) = topic else {
-        return Ok(edited(text, edits));
-    };
+    let renamed = edited(text, vec![(old, identifier(name))]);
+    match topic {
+        Some(topic) => with_default_option(&renamed, "topic", topic),
+        None => Ok(renamed),
+    }
+}
+
+/// A `CREATE SOURCE` or `CREATE TABLE` with this option, unless it has one of that name.
+pub fn with_default_option(text: &str, name: &str, value: &str) -> Result<String, SqlError> {
+    let (input, mut edits) = (Input::new(text, &Mainstem::Lenient)?, Vec::new());
     let mut tokens = input.parser.into_tokens();
     tokens.retain(|it| !matches!(it.token, Token::Whitespace(_)));
     let is = |token: &TokenWithSpan, word: &str| {
         (token.to_string().trim_matches(['\'', '"'])).eq_ignore_ascii_case(word)
     };
     let pair = |one, other| (tokens.windows(2)).rfind(|it| is(&it[0], one) && is(&it[1], other));
-    let option = format!("topic = '{}'", topic.replace('\'', "''"));
+    let option = format!("{name} = '{}'", value.replace('\'', "''"));
     match (pair("WITH", "("), tokens.last()) {
-        (Some(with), _) if pair("topic", "=").is_none_or(|it| it[0].span < with[0].span) => {
+        (Some(with), _) if pair(name, "=").is_none_or(|it| it[0].span < with[0].span) => {
             edits.push((with[1].span, format!("({option}, ")));
         }
-        (None, Some(last)) if last.span == old => edits[0].1 += &format!(" WITH ({option})"),
         (None, Some(last)) => edits.push((last.span, format!("{last} WITH ({option})"))),
         _ => {}
     }

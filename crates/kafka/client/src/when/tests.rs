@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn relative_and_absolute_times_are_parsed() {
-    let now: Zoned = "2026-03-04T12:00:00+01:00[+01:00]".parse().unwrap();
+    let now: ZonedDateTime = "2026-03-04T12:00:00+01:00[+01:00]".parse().unwrap();
     let check = |text: &str, expected: &str| {
         let expected: Timestamp = expected.parse().unwrap();
         assert_eq!(at(text, &now), Ok(expected.as_millisecond()), "{text}");

@@ -99,7 +99,8 @@ fn supports_levels(image: &MetadataImage, request: &BrokerRegistrationRequest) -
         level == 0 || (row.min_supported_version..=row.max_supported_version).contains(&level)
     };
     is_recent_release(request.features.iter().map(|row| &*row.name))
-        && supported_features(true).all(|row| cluster_level(image, row.name) == 0 || is_listed(row.name))
+        && supported_features(true)
+            .all(|row| cluster_level(image, row.name) == 0 || is_listed(row.name))
         && request.features.iter().all(is_in_range)
 }
 

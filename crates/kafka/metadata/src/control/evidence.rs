@@ -107,7 +107,9 @@ impl Evidence {
         self.starting.remove(&broker);
         match &report.damaged[..] {
             [] => self.damaged.remove(&broker),
-            all => self.damaged.insert(broker, Arc::new(all.iter().copied().collect())),
+            all => self
+                .damaged
+                .insert(broker, Arc::new(all.iter().copied().collect())),
         };
         let old = self.by_broker.remove(&broker).unwrap_or_default();
         let mut is_new = false;
@@ -173,8 +175,7 @@ impl Evidence {
         let is_in_doubt = is_cut || ballot.pool == Pool::LastKnown || base.log.end == 0;
         if let Some(max_wait) = self.max_wait {
             let replicas = state.replicas.iter();
-            let missing =
-                Vec::from_iter(replicas.filter(|id| report(id).is_none()));
+            let missing = Vec::from_iter(replicas.filter(|id| report(id).is_none()));
             let is_starting = |id: &&i32| {
                 let joined = self.starting.get(id);
                 joined.is_some_and(|tick| self.now - tick < STARTING_MAX_WAITS * max_wait.long)

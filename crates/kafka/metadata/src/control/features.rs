@@ -2,6 +2,7 @@
 //!
 //! A feature is off at level 0, and then the log needn't mention it.
 
+use mainstem_access::own_names;
 use std::collections::BTreeMap;
 
 use mainstem_protocol::Str;
@@ -78,9 +79,9 @@ pub const MIRROR_FEATURE: &str = "mainstem.mirror";
 /// Members list this feature when they register, with the number of their release: 6 for 0.6. So UpdateFeatures can check whether every node
 /// runs that release, also those that are down. It never has a level, because Apache Kafka would then refuse the directory. No client sees it.
 pub const RELEASE_FEATURE: Feature = Feature {
-    name: "mainstem.release",
+    name: own_names::RELEASE_FEATURE,
     min: 0,
-    max: 6,
+    max: own_names::RELEASE,
 };
 
 /// What a node of release 0.5 lists instead.

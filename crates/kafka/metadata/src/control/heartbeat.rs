@@ -179,7 +179,10 @@ impl Message for HeartbeatResponse {
         let response = BrokerHeartbeatResponse::decode(from, version)?;
         // A refusal has only Kafka's fields.
         if response.error_code != 0 {
-            return Ok(Self { response, ..Self::default() });
+            return Ok(Self {
+                response,
+                ..Self::default()
+            });
         }
         Ok(Self {
             response,

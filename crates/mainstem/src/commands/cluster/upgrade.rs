@@ -1,20 +1,14 @@
-//! `mainstem cluster upgrade`: raises the feature levels to those of a new cluster, and lets views run in groups.
-
-use std::time::Duration;
+//! `mainstem cluster upgrade`: raises the feature levels to those of a new cluster.
 
 use mainstem_broker::{METADATA_FEATURE, SUPPORTED_FEATURES};
 use mainstem_client::{Cluster, FeatureDetail};
-use mainstem_metadata::control::VIEW_GROUPS;
 use mainstem_protocol::ErrorCode;
 use serde_json::json;
 
 use crate::cli::Global;
 use crate::commands::connect;
 use crate::failure::Failure;
-use crate::output::{Column, rows, say, warn};
-
-/// The definitions may be unavailable, and a hint isn't worth a long wait.
-const HINT_WAIT: Duration = Duration::from_secs(2);
+use crate::output::{Column, rows, say};
 
 pub(super) async fn run(global: &Global, dry_run: bool) -> Result<(), Failure> {
     let cluster = connect(global).await?;
@@ -29,33 +23,12 @@ pub(super) async fn run(global: &Global, dry_run: bool) -> Result<(), Failure> {
     let behind = SUPPORTED_FEATURES
         .iter()
         .filter(|it| it.name != METADATA_FEATURE && level(it.name) < it.max);
-    let mut goals: Vec<_> = behind.map(|it| (it.name, it.max)).collect();
-    let lacks_groups = match groups::are_off(&cluster).await? {
-        Some(are_off) => are_off,
-        None => {
-            warn("only an admin can check whether views run in groups, and turn that on");
-            false
-        }
-    };
-    if goals.is_empty() && !lacks_groups {
+    let goals: Vec<_> = behind.map(|it| (it.name, it.max)).collect();
+    if goals.is_empty() {
         say(global, "the feature levels are up to date");
         return Ok(());
     }
-    // A refusal must change nothing, so this check comes before the other levels.
-    if lacks_groups {
-        groups::enable(&cluster, true).await?;
-        // Apache Kafka may lack these levels, or belong to somebody else.
-        if groups::is_apache_kafka(&cluster).await {
-            goals.clear();
-        }
-    }
-    if !goals.is_empty() {
-        raise(&cluster, &goals, dry_run).await?;
-    }
-    if lacks_groups {
-        groups::enable(&cluster, dry_run).await?;
-        goals.push((VIEW_GROUPS.name, VIEW_GROUPS.max));
-    }
+    raise(&cluster, &goals, dry_run).await?;
     let columns = [
         Column("FEATURE", "feature", false),
         Column("FROM", "from", true),
@@ -81,61 +54,12 @@ async fn raise(cluster: &Cluster, goals: &[(&str, i16)], dry_run: bool) -> Resul
 }
 
 /// Whether the command would raise a level.
-pub(super) async fn is_due(cluster: &Cluster, features: &[FeatureDetail]) -> bool {
-    let lacks = tokio::time::timeout(HINT_WAIT, groups::are_off(cluster));
-    features.iter().any(would_raise) || matches!(lacks.await, Ok(Ok(Some(true))))
+pub(super) fn is_due(features: &[FeatureDetail]) -> bool {
+    features.iter().any(would_raise)
 }
 
 fn would_raise(feature: &FeatureDetail) -> bool {
     let ours = SUPPORTED_FEATURES.iter().find(|it| it.name == feature.name);
     feature.name != METADATA_FEATURE
         && ours.is_some_and(|it| feature.level < it.max && it.max <= feature.max)
-}
-
-/// SQL's level, which is stored with its definitions.
-#[cfg(feature = "products")]
-mod groups {
-    pub(super) use mainstem_sql::is_apache_kafka;
-    use mainstem_sql::{SqlError, Unavailable};
-
-    use super::{Cluster, Failure};
-
-    /// `None` for a user who may not read the definitions. ALTER on the cluster is enough for the other levels.
-    pub(super) async fn are_off(cluster: &Cluster) -> Result<Option<bool>, Failure> {
-        match mainstem_sql::lacks_groups(cluster).await {
-            Err(error) if matches!(error.cluster, Some(Unavailable::Denied)) => Ok(None),
-            found => found.map(Some).map_err(failed),
-        }
-    }
-
-    pub(super) async fn enable(cluster: &Cluster, dry_run: bool) -> Result<(), Failure> {
-        let enabled = mainstem_sql::enable_groups(cluster, dry_run).await;
-        enabled.map_err(failed)
-    }
-
-    fn failed(error: SqlError) -> Failure {
-        match error.hint {
-            Some(hint) => Failure::with_hint(error.message, hint),
-            None => Failure::no(error.message),
-        }
-    }
-}
-
-#[cfg(not(feature = "products"))]
-mod groups {
-    use std::future::{Ready, ready};
-
-    use super::{Cluster, Failure};
-
-    pub(super) fn are_off(_: &Cluster) -> Ready<Result<Option<bool>, Failure>> {
-        ready(Ok(Some(false)))
-    }
-
-    pub(super) fn enable(_: &Cluster, _: bool) -> Ready<Result<(), Failure>> {
-        ready(Ok(()))
-    }
-
-    pub(super) fn is_apache_kafka(_: &Cluster) -> Ready<bool> {
-        ready(false)
-    }
 }

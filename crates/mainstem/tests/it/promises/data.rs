@@ -1,10 +1,12 @@
 //! Promise 2: the data of a release opens, whole. `tests/releases/write_data.py` writes the archives, and the steps in them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 
 use bytes::BytesMut;
 use mainstem_client::{Cluster, ClusterOptions};
 use mainstem_jobs::team::{TeamMember, WORKERS, WorkerMembership};
+use mainstem_jobs::upgrade;
 use mainstem_protocol::ErrorCode;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -202,70 +204,83 @@ fn the_data_of_every_release_grows_into_a_cluster() {
         .for_each(|archive| check(archive, true));
 }
 
-const RAISED: &str = "mainstem.view.groups\t0\t1";
-
-/// Runs `cluster upgrade`, first as a dry run. It must fail with these words, or else raise the level of views.
-#[track_caller]
-fn upgrade(shell: &Shell, refusal: Option<&str>) {
-    for line in [
-        "mainstem cluster upgrade --dry-run",
-        "mainstem cluster upgrade",
-    ] {
-        let done = shell.run(line, "");
-        let is_expected = match refusal {
-            Some(words) => done.code == Some(1) && done.err.contains(words),
-            None => done.code == Some(0) && done.lines().contains(&RAISED),
-        };
-        assert!(is_expected, "{line}: {done:?}");
+/// The versions of the newest definitions.
+fn versions(shell: &Shell) -> BTreeSet<u64> {
+    let read = "mainstem consume mainstem.definitions --until-end --committed --json";
+    let records = shell.run(read, "");
+    let mut newest = BTreeMap::new();
+    for record in records.lines() {
+        let record: Value = record.parse().unwrap();
+        let value = record["value"]
+            .as_str()
+            .map(|it| it.parse::<Value>().unwrap());
+        newest.insert(record["key"].to_string(), value);
     }
-    let is_due = shell
-        .run("mainstem cluster", "")
-        .err
-        .contains("cluster upgrade");
-    assert_eq!(is_due, refusal.is_some());
-}
-
-/// True if a view has stored its progress in version 3, which names its group.
-fn has_grouped_progress(shell: &Shell) -> bool {
-    let read = "for topic in $(ls data | sed -n 's/^\\(mainstem.*state\\)-0$/\\1/p'); do mainstem consume $topic --from-beginning --until-end --json; done";
-    let records = shell.run(read, "").out;
-    assert!(records.contains(r#"progress","value":"1 "#), "{records}");
-    records.contains(r#"progress","value":"3 "#)
+    let definitions = newest
+        .into_values()
+        .flatten()
+        .filter(|it| it.get("number").is_some());
+    definitions
+        .map(|it| it["version"].as_u64().unwrap_or(1))
+        .collect()
 }
 
 #[test]
 #[ignore = "slow: `cargo tests` runs all tests"]
-fn the_views_of_release_4_continue_before_and_after_the_upgrade() {
-    for archive in ["4/jobs.zip", "4/views.zip"] {
+fn the_definitions_of_every_release_are_migrated_without_a_command() {
+    for archive in ["2/jobs.zip", "3/views.zip", "4/views.zip", "5/columns.zip"] {
         let mut shell = unpack(archive);
-        let (options, _, steps) = read_steps(&shell);
-        let (before, after) = steps.split_at(steps.len() / 3);
+        let (options, _, _) = read_steps(&shell);
         shell.start(&options);
-        perform_all(&mut shell, archive, before);
-        assert!(!has_grouped_progress(&shell), "{archive}");
-        until("the node's worker", || {
-            shell.run("mainstem cluster upgrade --dry-run", "").code == Some(0)
-        });
-        upgrade(&shell, None);
-        perform_all(&mut shell, archive, after);
-        until("a group", || has_grouped_progress(&shell));
+        until(archive, || versions(&shell) == [2].into());
+        if archive == "5/columns.zip" {
+            let shown = shell.run("mainstem sql", "SHOW CREATE SOURCE texts");
+            assert!(shown.out.contains("nested = 'text'"), "{shown:?}");
+            let again = "CREATE SOURCE texts WITH (topic = 'carts', format = 'json-schema');
+                CREATE SOURCE recent WITH (topic = 'carts', format = 'json-schema');
+                SELECT tags FROM texts; SELECT tags FROM recent";
+            let done = shell.run("mainstem sql --json", again);
+            let rows = Vec::from_iter(done.lines().into_iter().filter(|it| it.contains("tags")));
+            assert_eq!(
+                rows,
+                [r#"{"tags":"[\"a\",\"b\"]"}"#, r#"{"tags":["a","b"]}"#],
+                "{done:?}"
+            );
+        }
     }
+}
+
+/// Checks that the gate is closed for this reason, and that a new definition has the previous release's format.
+fn check_closed(shell: &Shell, name: &str, reason: &str) {
+    let options = ClusterOptions {
+        bootstrap: shell.node.as_ref().unwrap().address.clone(),
+        ..ClusterOptions::default()
+    };
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let cluster = runtime.block_on(Cluster::connect(options)).unwrap();
+    until(reason, || {
+        let checked = runtime.block_on(upgrade::check(&cluster));
+        checked.is_err_and(|it| it.to_string().contains(reason))
+    });
+    let done = shell.run("mainstem sql", &format!("CREATE SOURCE {name} (n INT)"));
+    assert_eq!(done.code, Some(0), "{done:?}");
+    assert_eq!(versions(shell), [1].into());
 }
 
 #[test]
 #[ignore = "slow: `cargo tests` runs all tests"]
-fn the_upgrade_waits_for_every_node_and_worker_of_release_4() {
-    let mut shell = unpack("4/cluster.zip");
+fn the_migration_waits_for_every_node_and_worker() {
+    let mut shell = unpack("5/cluster.zip");
     let (options, ports, _) = read_steps(&shell);
     let start = cluster::start_first(&mut shell, &options, &ports, 2);
     until("the definitions", || {
         shell.run("mainstem sql", "SHOW TABLES").code == Some(0)
     });
-    upgrade(
+    check_closed(
         &shell,
-        Some("a node was last started with a release before 0.5"),
+        "one",
+        "a node was last started with an earlier release",
     );
-    let _third = start(&shell, 2);
 
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let mut quorum_member = runtime.block_on(async {
@@ -277,6 +292,7 @@ fn the_upgrade_waits_for_every_node_and_worker_of_release_4() {
             id: "old".to_owned(),
             name: "veteran".to_owned(),
             abilities: r#"{"files":"Anywhere","helps_out":true}"#.to_owned(),
+            release: None,
         };
         let mut quorum_member = WorkerMembership::take(
             &Cluster::connect(options).await.unwrap(),
@@ -298,8 +314,10 @@ fn the_upgrade_waits_for_every_node_and_worker_of_release_4() {
                 quorum_member.leave().await;
             });
         });
-        upgrade(&shell, Some("a release before 0.5: veteran"));
+        let third = start(&shell, 2);
+        check_closed(&shell, "two", "an earlier release: veteran");
         drop(done);
+        until("the migration", || versions(&shell) == [2].into());
+        drop(third);
     });
-    upgrade(&shell, None);
 }

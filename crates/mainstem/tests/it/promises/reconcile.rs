@@ -57,7 +57,7 @@ fn an_old_view_is_compared_in_its_spelling_of_keys() {
     let old = stored["value"]
         .as_str()
         .unwrap()
-        .replace(r#""is_since_release_5":true,"#, "");
+        .replace(r#""has_raw_keys":false"#, r#""has_raw_keys":true"#);
     let produce = |topic| format!("mainstem produce {topic} --format=lines -K =");
     must(
         &shell,

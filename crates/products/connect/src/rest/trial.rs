@@ -1,5 +1,7 @@
 //! `/connector-trials`: tries a configuration with the caller's permissions, and stores nothing.
 
+use std::collections::BTreeMap;
+
 use mainstem_jobs::background;
 use mainstem_plugin::Finding;
 use mainstem_web::Json;
@@ -31,8 +33,7 @@ pub(super) async fn run(call: Call, Json(given): Json<Given>) -> Reply {
     let report = receiver
         .await
         .map_err(|cause| RequestError::Trial(std::io::Error::other(cause)))??;
-    let problem =
-        |finding: Finding| json!({"message": finding.message, "fix": finding.fix.collect()});
+    let problem = |finding: Finding| json!({"message": finding.message, "fix": BTreeMap::from_iter(finding.fix)});
     let problems: Vec<_> = report.findings.into_iter().map(problem).collect();
     Ok(Json(
         json!({"records": report.records, "problems": problems, "notes": report.notes}),

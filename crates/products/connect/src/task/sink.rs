@@ -199,8 +199,8 @@ impl JobSink<Rejection> for Converting<'_> {
         self.outlet.repeats_commits()
     }
 
-    fn stamp_commit(&mut self, stamp: i64) -> bool {
-        self.outlet.stamp_commit(stamp)
+    fn stamp_commit(&mut self, stamp: i64) {
+        self.outlet.stamp_commit(stamp);
     }
 
     async fn commit(

@@ -157,7 +157,7 @@ impl Run {
     fn report_bad(&mut self, causes: &[String]) {
         let report = &mut self.report;
         let is_rare = causes.len() * 2 <= report.records;
-        for cause in causes.collect() {
+        for cause in BTreeSet::from_iter(causes) {
             let count = causes.iter().filter(|other| *other == cause).count();
             let message = format!(
                 "{count} of {} records can't be processed: {cause}",

@@ -113,12 +113,8 @@ mod tests {
 
     #[test]
     fn workers_with_the_same_address_get_different_ids() {
-        let workers =
-            [("a", "host:1"), ("b", "host:1"), ("c", "host:2")].map(|(id, name)| TeamMember {
-                id: id.to_owned(),
-                name: name.to_owned(),
-                abilities: String::new(),
-            });
+        let workers = [("a", "host:1"), ("b", "host:1"), ("c", "host:2")]
+            .map(|(id, name)| TeamMember::new(id.to_owned(), name.to_owned(), String::new()));
         let team = Team {
             me: "a".to_owned(),
             generation: None,

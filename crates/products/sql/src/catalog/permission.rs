@@ -7,9 +7,9 @@ use mainstem_access::{Caller, Denied, Operation, Permissions, Resource};
 use mainstem_jobs::{Job, late_topic};
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::{ErrorClass, SqlError, Unavailable};
-use mainstem_syntax::statement::{ObjectKind, kind_of};
+use mainstem_syntax::statement::ObjectKind;
 
-use crate::catalog::definitions::{Catalog, DEFINITIONS, Definition};
+use crate::catalog::definitions::{Catalog, DEFINITIONS, Definition, TopicDetails};
 use crate::limits::{OWNED_BYTES_MAX, OWNED_MAX};
 
 /// A job with one of these transactional ids would fence everybody who changes a definition or applies a pipeline.
@@ -150,13 +150,13 @@ pub(crate) fn check_job(
     if rights.caller().is_none() {
         return Ok(());
     }
-    if job.kind == ObjectKind::Sink {
+    if job.kind() == ObjectKind::Sink {
         require_admin(rights, PermissionError::Sink)?;
     }
-    if job.is_on_flink {
+    if job.is_on_flink() {
         require_admin(rights, PermissionError::Flink)?;
     }
-    if job.calls_services {
+    if job.calls_services() {
         require_admin(rights, PermissionError::Service)?;
     }
     let unknown = || PermissionError::Inputs {
@@ -166,16 +166,16 @@ pub(crate) fn check_job(
         let topic = catalog.topic_of(input).ok_or_else(unknown)?;
         require_topic(rights, Operation::Read, topic)?;
     }
-    if job.kind == ObjectKind::PlainView {
+    if job.kind() == ObjectKind::PlainView {
         return Ok(());
     }
-    if let Some(target) = &job.writes {
+    if let Some(target) = job.writes() {
         check_output(rights, catalog.topic_of(target).ok_or_else(unknown)?)?;
     }
     if let Some(schema) = &job.schema {
         check_output(rights, &schema.topic)?;
     }
-    if job.has_late_topic {
+    if job.has_late_topic() {
         check_output(rights, &late_topic(name))?;
     }
     check_output(rights, &job.dead_letters)
@@ -222,7 +222,7 @@ pub(crate) fn check_new(
         return Ok(());
     }
     // Everybody would read the captured table with its types.
-    if !new.is_inferred && catalog.database_of(name).is_some() {
+    if !new.is_inferred() && catalog.database_of(name).is_some() {
         return Err(PermissionError::Database);
     }
     // It would hide a later topic of its name from all who can see it.
@@ -306,13 +306,13 @@ pub(crate) fn visible(rights: &Permissions, catalog: Catalog) -> Catalog {
     };
     catalog.filter_map(|found| {
         // Its topics are unknown or Mainstem's own, so no ACL can open it.
-        if found.unreadable.is_some() || found.trial.is_some() {
+        if found.unreadable().is_some() || found.trial().is_some() {
             return None;
         }
         if owns(rights, found) {
             return Some(found.clone());
         }
-        let target = found.writes.as_deref();
+        let target = found.writes();
         let own = found.schema.as_ref().map(|rows| rows.topic.as_str());
         let topic = own.or(target.and_then(|name| catalog.topic_of(name)));
         if !topic.is_none_or(may_use) {
@@ -328,11 +328,9 @@ pub(crate) fn visible(rights: &Permissions, catalog: Catalog) -> Catalog {
 /// A view as a plain source or table: its statement, inputs and job are hidden.
 fn result_of(number: u64, mut rows: TopicSchema) -> Definition {
     rows.follows = None;
-    let kind = kind_of(&rows);
     Definition {
         number,
-        schema: Some(rows),
-        ..Definition::new(kind)
+        ..Definition::of_topic(rows, TopicDetails::default())
     }
 }
 

@@ -34,7 +34,7 @@ impl Disorder {
                 .schema
                 .as_ref()
                 .filter(|rows| rows.watermark.is_some());
-            let (ObjectKind::Source, Some(rows)) = (definition.kind, timed) else {
+            let (ObjectKind::Source, Some(rows)) = (definition.kind(), timed) else {
                 continue;
             };
             let mut writers: Vec<_> = catalog.writers(&rows.topic).collect();
@@ -61,9 +61,9 @@ impl Disorder {
 fn sequences(catalog: &Catalog, partitions: impl Fn(&str) -> usize) -> BTreeMap<&str, usize> {
     let mut counts = BTreeMap::new();
     for (name, definition) in catalog.in_order() {
-        let count = match (definition.kind, &definition.schema) {
+        let count = match (definition.kind(), &definition.schema) {
             (ObjectKind::Source, Some(rows)) => partitions(&rows.topic),
-            _ if definition.is_sorted => 1,
+            _ if definition.query().is_some_and(|it| it.is_sorted) => 1,
             _ => total(&counts, &definition.reads),
         };
         counts.insert(name, count);

@@ -15,16 +15,18 @@ use crate::jobs::subject::Subject;
 /// `before` is the catalog of the old version.
 pub(crate) fn is_possible(step: &Step, before: &Catalog) -> bool {
     let (old, new) = (&step.old, &step.new);
-    // A worker of release 0.4 would start from the input instead.
-    let is_ours = before.has_groups() && !old.is_on_flink && !new.is_on_flink;
-    let has_state = old.waits_for.is_none() && old.edition != Edition::DataFusion;
+    let is_ours = !old.is_on_flink() && !new.is_on_flink();
+    let Some(stored) = old.query() else {
+        return false;
+    };
+    let has_state = old.waits_for().is_none() && stored.edition != Edition::DataFusion;
     let Some(query) = step.query.as_ref().filter(|_| is_ours && has_state) else {
         return false;
     };
     let Ok(view) = Subject::of((&step.name, old), before).and_then(Subject::into_view) else {
         return false;
     };
-    let reads_same_keys = old.is_since_release_5 || !names_system_column(&view.query);
+    let reads_same_keys = !stored.has_raw_keys || !names_system_column(&view.query);
     reads_same_keys
         && view
             .plan()

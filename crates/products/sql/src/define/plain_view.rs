@@ -9,17 +9,14 @@ use mainstem_syntax::statement::{
     Emit, FunctionDefinition, FunctionService, ObjectKind, expand_calls, inline, relations,
 };
 
-use crate::catalog::definitions::{Catalog, Definition};
+use crate::catalog::definitions::{Catalog, Definition, Details, Expansion};
 use crate::define::Draft;
 use crate::plan::result_columns::columns_over;
 
 /// What a query contains now.
 pub(crate) struct Expanded {
-    /// The plain views, with those that they read.
-    pub(crate) views: Vec<String>,
-    /// The statements of the functions by name.
-    pub(crate) functions: BTreeMap<String, String>,
-    /// Those of them that services compute.
+    pub(crate) expansion: Expansion,
+    /// The functions that services compute.
     pub(crate) services: Vec<FunctionService>,
 }
 
@@ -46,9 +43,9 @@ impl Catalog {
         for name in relations(query) {
             if let Some(view) = self
                 .get(&name.text)
-                .filter(|it| it.kind == ObjectKind::PlainView)
+                .filter(|it| it.kind() == ObjectKind::PlainView)
             {
-                names.extend(view.views.iter().cloned().chain([name.text]));
+                names.extend(view.views().iter().cloned().chain([name.text]));
             }
         }
         if !names.is_empty() {
@@ -66,10 +63,12 @@ impl Catalog {
         let called = called.into_iter();
         Ok(Expanded {
             services,
-            views: names.into_iter().collect(),
-            functions: called
-                .map(|name| (name.clone(), functions[&*name].to_owned()))
-                .collect(),
+            expansion: Expansion {
+                views: names.into_iter().collect(),
+                functions: called
+                    .map(|name| (name.clone(), functions[&*name].to_owned()))
+                    .collect(),
+            },
         })
     }
 
@@ -85,9 +84,7 @@ impl Draft<'_> {
             let error = SqlError::new(format!("a plain VIEW can't have {}", emit.clause()));
             return Err(error.hint("add it to the query that reads the view"));
         }
-        let Expanded {
-            views, functions, ..
-        } = self.catalog.expand(&mut query)?;
+        let expansion = self.catalog.expand(&mut query)?.expansion;
         let (columns, mut names) = (self.catalog.columns_of(&query)?, BTreeSet::new());
         if let Some(twice) = columns
             .fields()
@@ -99,13 +96,11 @@ impl Draft<'_> {
             return Err(error.hint("rename one of them with AS"));
         }
         Ok(Definition {
-            views,
-            functions,
             reads: relations(&query)
                 .into_iter()
                 .map(|name| name.text)
                 .collect(),
-            ..self.definition(ObjectKind::PlainView)
+            ..self.definition(Details::PlainView(expansion))
         })
     }
 }

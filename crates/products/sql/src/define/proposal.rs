@@ -45,7 +45,7 @@ pub(crate) fn with_schema(name: &str, topic: &str, kind: SchemaType, is_debezium
         SchemaType::Protobuf => (ObjectKind::Source, "protobuf"),
         SchemaType::Json => (ObjectKind::Source, "json-schema"),
     };
-    let options = [("format", format), ("nested", "typed")];
+    let options = [("format", format)];
     statement(kind, name, "", topic, &options)
 }
 

@@ -48,8 +48,8 @@ impl Step {
     pub(crate) fn renewed(&self) -> Option<&str> {
         let (old, new) = self.old.schema.as_ref().zip(self.new.schema.as_ref())?;
         // Flink spells keys in its own way, so the deletion of an old key could remove a new row.
-        let can_correct = !(self.old.is_on_flink || self.new.is_on_flink || self.starts_anew)
-            && self.old.waits_for.is_none()
+        let can_correct = !(self.old.is_on_flink() || self.new.is_on_flink() || self.starts_anew)
+            && self.old.waits_for().is_none()
             && (old.is_table() && new.is_table())
             && (old.format == new.format && old.has_room_for(new))
             && old.columns.iter().all(|it| is_readable(it, new));
@@ -59,7 +59,7 @@ impl Step {
     /// The topics for its dead letters and late records, which would get each record twice. Those that something else uses are left out.
     pub(crate) fn side_topics(&self, catalog: &Catalog) -> Vec<String> {
         let dead = Some(dead_letter_topic(&self.name)).filter(|it| *it == self.old.dead_letters);
-        let late = self.old.has_late_topic.then(|| late_topic(&self.name));
+        let late = self.old.has_late_topic().then(|| late_topic(&self.name));
         let is_own = |topic: &String| {
             let mut jobs = catalog.jobs().into_iter();
             self.starts_over()
@@ -98,7 +98,7 @@ pub(crate) fn affected<'a>(roots: &[&str], catalog: &'a Catalog) -> Vec<(&'a str
             || topic.is_some_and(|topic| results.contains(topic));
         if is_affected {
             names.insert(*other);
-            results.extend(topic.filter(|_| found.kind == ObjectKind::View));
+            results.extend(topic.filter(|_| found.kind() == ObjectKind::View));
         }
         is_affected
     });
@@ -152,7 +152,7 @@ pub(crate) fn plan(
                 roots.join(" or "),
                 error.message
             ))
-            .hint(format!("first: DROP {} {}", old.kind, identifier(other)))
+            .hint(format!("first: DROP {} {}", old.kind(), identifier(other)))
         };
         // Its state has the rows that the new topic would bring again.
         let starts_over = |step: &Step| {
@@ -171,7 +171,7 @@ pub(crate) fn plan(
             (None, Some(new)) => (new, None),
             (None, None) => again(old, &after).map_err(blocked)?,
         };
-        if old.is_held && new.is_on_flink {
+        if old.is_held && new.is_on_flink() {
             let message =
                 format!("a drill has paused {other}, so Flink can't build its new version");
             return Err(SqlError::new(message).hint("leave out engine = 'flink'"));
@@ -181,14 +181,16 @@ pub(crate) fn plan(
             inputs.any(|topic| (step.query.as_ref()).is_some_and(|it| it.result.topic == topic))
         };
         let mut rebuilt = steps.iter().filter(is_input);
-        let starts_anew = query.is_some() && rebuilt.any(|it| new.is_on_flink || it.starts_anew);
-        let emptied = match old.kind {
+        let starts_anew = query.is_some() && rebuilt.any(|it| new.is_on_flink() || it.starts_anew);
+        let emptied = match old.kind() {
             ObjectKind::Sink => emptied(&mut new, (before, &after), &steps).map_err(blocked)?,
             _ => None,
         };
-        if old.kind == ObjectKind::Sink && readers != Readers::Extended {
+        if old.kind() == ObjectKind::Sink && readers != Readers::Extended {
             let late = late_columns(old, (before, &after), &steps);
-            new.late_columns.extend(late);
+            if let Some(sink) = new.sink_mut() {
+                sink.late_columns.extend(late);
+            }
         }
         after.append(other.to_owned(), new.clone());
         steps.push(Step {
@@ -224,7 +226,8 @@ fn define(
             options,
         } => {
             // The new version of a source doesn't say whether it is a loaded file.
-            let has_stored = |it: &str| old.stores_sources && old.reads.iter().any(|own| own == it);
+            let has_stored =
+                |it: &str| old.stores_sources() && old.reads.iter().any(|own| own == it);
             let may_store = |it: &str| has_stored(it) || catalog.is_loaded(it);
             let (new, query) = draft.view_storing(&name, query, options, &may_store)?;
             check_dead_letters(&new, catalog)?;
@@ -239,11 +242,11 @@ fn define(
 /// Plans a stored statement for its new inputs.
 fn again(old: &Definition, catalog: &Catalog) -> Result<(Definition, Option<Query>), SqlError> {
     let kept = Definition {
-        waits_for: None,
+        unfinished: None,
         ..old.clone()
     };
     if matches!(
-        old.kind,
+        old.kind(),
         ObjectKind::Source | ObjectKind::Table | ObjectKind::Sink
     ) {
         return Ok((kept, None));
@@ -251,7 +254,7 @@ fn again(old: &Definition, catalog: &Catalog) -> Result<(Definition, Option<Quer
     let parsed = parse(&old.statement)?.pop();
     let parsed = parsed.ok_or_else(|| SqlError::new("its statement is empty"))?;
     let mut pinned = Cow::Borrowed(catalog);
-    for (name, statement) in old.functions.iter().filter(|_| old.is_job()) {
+    for (name, statement) in old.functions().iter().filter(|_| old.is_job()) {
         let function = Definition::function(statement.clone());
         pinned
             .to_mut()
@@ -289,7 +292,7 @@ fn continued(
     }
     let layout = &was.pipeline.layout;
     let keeps_state =
-        !old.is_on_flink && now.pipeline.can_read(layout) && (layout.is_empty() || reads_same);
+        !old.is_on_flink() && now.pipeline.can_read(layout) && (layout.is_empty() || reads_same);
     (keeps_state && rows.has_room_for(&wider)).then(|| Definition {
         schema: old.schema.as_ref().map(|old| TopicSchema {
             columns: wider.columns,
@@ -371,7 +374,9 @@ fn emptied(
                 format!("its target can't change column {name} from {column_type} to {wider}");
             return Err(SqlError::new(message));
         }
-        sink.narrower.push((name.clone(), column_type.clone()));
+        if let Some(sink) = sink.sink_mut() {
+            sink.narrower.push((name.clone(), column_type.clone()));
+        }
     }
     if !is_refilled(old, new) {
         return Ok(None);

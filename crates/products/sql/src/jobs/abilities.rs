@@ -40,9 +40,6 @@ pub(crate) struct Abilities {
     /// It runs in a node, so it can check the rights of a job's owner.
     #[serde(default)]
     pub(crate) knows_owners: bool,
-    /// False for release 0.4 and earlier, which run each view by itself.
-    #[serde(default)]
-    pub(crate) knows_groups: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_flink: bool,
     #[serde(default, skip_serializing_if = "Site::is_empty")]
@@ -52,7 +49,12 @@ pub(crate) struct Abilities {
 impl Abilities {
     pub(crate) fn encode(&self) -> String {
         // Fails for a path that isn't UTF-8. Other workers then expect no files here.
-        serde_json::to_string(self).unwrap_or_default()
+        let Ok(mut value) = serde_json::to_value(self) else {
+            return String::new();
+        };
+        // Without this, a worker of release 0.5 would take this one's views too.
+        value["knows_groups"] = true.into();
+        value.to_string()
     }
 
     pub(crate) fn of(worker: &TeamMember) -> Self {
@@ -60,7 +62,6 @@ impl Abilities {
             files: Files::Below(Vec::new()),
             helps_out: false,
             knows_owners: false,
-            knows_groups: false,
             has_flink: false,
             site: Site::default(),
         })
@@ -73,7 +74,7 @@ impl Abilities {
 
 /// The places in the team of the workers that suit a job. `ids` are the ids of all workers.
 pub(crate) fn suited(team: &[Abilities], ids: &[&str], job: &Definition) -> Vec<usize> {
-    let file = job.file.as_deref();
+    let file = job.file();
     let able = |has_files: &dyn Fn(&Abilities) -> bool| -> Vec<usize> {
         let is_able = |one: &Abilities| has_files(one) && (one.knows_owners || job.owner.is_none());
         let is_covered = team.iter().any(|one| !one.helps_out && is_able(one));
@@ -81,7 +82,7 @@ pub(crate) fn suited(team: &[Abilities], ids: &[&str], job: &Definition) -> Vec<
         (0..team.len()).filter(|at| suits(&team[*at])).collect()
     };
     let or = |first: Vec<usize>, second| if first.is_empty() { second } else { first };
-    if job.is_on_flink {
+    if job.is_on_flink() {
         // A worker without Flink only reports that the view waits.
         return or(able(&|one| one.has_flink), able(&|_| true));
     }
@@ -96,7 +97,11 @@ pub(crate) fn suited(team: &[Abilities], ids: &[&str], job: &Definition) -> Vec<
     };
     // Only a node can give the sink a home.
     let is_node = |one: &Abilities| one.allow(file) && one.site.is_in_cluster();
-    let is_near = |one: &Abilities| job.near.as_ref().is_some_and(|id| one.site.has_id(id));
+    let is_near = |one: &Abilities| {
+        job.sink()
+            .and_then(|it| it.near.as_ref())
+            .is_some_and(|id| one.site.has_id(id))
+    };
     let near = able(&|one| is_node(one) && is_near(one));
     let best = or(near, or(able(&is_node), allowed));
     // The path decides, so that a sink that is created again finds its file.
@@ -119,16 +124,22 @@ mod tests {
     use serde_json::json;
 
     use super::{Abilities, Definition, Files, Site, check_name, suited};
+    use crate::catalog::definitions::{Details, SinkDetails};
     use mainstem_exec::secret::{SecretUrl, check_secret};
-    use mainstem_syntax::statement::ObjectKind;
 
     const IDS: [&str; 3] = ["a", "b", "c"];
 
+    fn sink(file: Option<&str>) -> Definition {
+        Definition::new(Details::Sink(SinkDetails {
+            file: file.map(Into::into),
+            ..SinkDetails::default()
+        }))
+    }
+
     fn suits(team: &[Abilities], worker: usize, file: Option<&str>, is_owned: bool) -> bool {
         let job = Definition {
-            file: file.map(Into::into),
             owner: is_owned.then(String::new),
-            ..Definition::new(ObjectKind::Sink)
+            ..sink(file)
         };
         suited(team, &IDS[..team.len()], &job).contains(&worker)
     }
@@ -142,7 +153,6 @@ mod tests {
                 files: Files::Below(vec!["/srv".into()]),
                 helps_out: false,
                 knows_owners: true,
-                knows_groups: true,
                 has_flink: false,
                 site: serde_json::from_value(site).unwrap(),
             }
@@ -152,29 +162,16 @@ mod tests {
             node("node 2", "y"),
             node("node 3", "y"),
         ];
-        let mut job = Definition {
-            file: Some("/srv/db".into()),
-            near: Some("x".to_owned()),
-            ..Definition::new(ObjectKind::Sink)
-        };
+        let mut job = sink(Some("/srv/db"));
+        job.sink_mut().unwrap().near = Some("x".to_owned());
         assert_eq!(suited(&team, &IDS, &job), [0]);
         let grown = team.clone().map(|one| Abilities {
             site: one.site.grown_from(Some("node 3".to_owned())),
             ..one
         });
         assert_eq!(suited(&grown, &IDS, &job), [0]);
-        assert_eq!(
-            suited(
-                &grown,
-                &IDS,
-                &Definition {
-                    near: None,
-                    ..job.clone()
-                }
-            ),
-            [2]
-        );
-        job.home = team[1].site.home_of("/srv/db".as_ref());
+        assert_eq!(suited(&grown, &IDS, &sink(Some("/srv/db"))), [2]);
+        job.sink_mut().unwrap().home = team[1].site.home_of("/srv/db".as_ref());
         assert_eq!(suited(&team, &IDS, &job), [1, 2]);
         assert_eq!(suited(&team[..1], &IDS[..1], &job), [0], "to report");
     }
@@ -196,7 +193,6 @@ mod tests {
             files: Files::Below(vec![directory.into()]),
             helps_out,
             knows_owners: false,
-            knows_groups: true,
             has_flink: false,
             site: Site::default(),
         };
@@ -215,7 +211,6 @@ mod tests {
             files: Files::Anywhere,
             helps_out: false,
             knows_owners,
-            knows_groups: true,
             has_flink: false,
             site: Site::default(),
         });
@@ -229,17 +224,16 @@ mod tests {
         for files in [Files::Below(vec!["/srv".into()]), Files::Anywhere] {
             let abilities = Abilities {
                 knows_owners: true,
-                knows_groups: true,
                 has_flink: false,
                 site: Site::of_node("node 1", &Files::Anywhere),
                 files,
                 helps_out: true,
             };
-            let worker = mainstem_jobs::team::TeamMember {
-                id: "a".to_owned(),
-                name: "a".to_owned(),
-                abilities: abilities.encode(),
-            };
+            let worker = mainstem_jobs::team::TeamMember::new(
+                "a".to_owned(),
+                "a".to_owned(),
+                abilities.encode(),
+            );
             assert_eq!(Abilities::of(&worker), abilities);
         }
     }

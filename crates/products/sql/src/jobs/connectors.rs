@@ -9,7 +9,7 @@ use mainstem_plugin::Properties;
 use mainstem_syntax::statement::ObjectKind;
 
 use super::report::{JobReport, Reporter};
-use crate::catalog::definitions::{DEFINITIONS, Definition};
+use crate::catalog::definitions::{DEFINITIONS, Definition, format};
 use crate::jobs::connector_options::properties;
 
 /// The source of a database, or a sink of one.
@@ -87,15 +87,15 @@ impl ConnectorWatch {
 
 fn declared(name: &[u8], stored: &[u8]) -> Option<DeclaredConnector> {
     // This spares the node the decoding of every view after each change.
-    let is_candidate = str::from_utf8(stored).ok()?.contains(r#"{"connector":"#);
-    let definition = is_candidate.then(|| Definition::decode(stored));
+    let is_candidate = str::from_utf8(stored).ok()?.contains(r#""connector""#);
+    let definition = is_candidate.then(|| format::decode(stored));
     let (name, definition) = (
         str::from_utf8(name).ok()?,
         definition.filter(Definition::is_connector)?,
     );
     Some(DeclaredConnector {
         name: name.to_owned(),
-        is_source: definition.kind == ObjectKind::Source,
+        is_source: definition.kind() == ObjectKind::Source,
         // Without options, its task fails.
         properties: properties(name, &definition).unwrap_or_default(),
         run: definition.run(),

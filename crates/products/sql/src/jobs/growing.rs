@@ -32,9 +32,9 @@ impl Growth {
         cluster: &ClusterOptions,
         widen: Widen,
     ) -> Self {
-        let is_guessed = |name: &String| catalog.get(name).is_some_and(|it| it.is_inferred);
+        let is_guessed = |name: &String| catalog.get(name).is_some_and(|it| it.is_inferred());
         let next = |view: &str| catalog.get(view)?.next.as_ref();
-        match &job.role {
+        match job.role() {
             Some(Role::Builds(view)) if next(view).is_some_and(|it| is_guessed(&it.root.0)) => {
                 Self::Fails
             }

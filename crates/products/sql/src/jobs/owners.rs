@@ -35,7 +35,7 @@ impl Owners {
         job: (&str, &Definition),
         catalog: &Catalog,
     ) -> Result<Permissions, String> {
-        let job = match &job.1.role {
+        let job = match job.1.role() {
             // It connects as each step's author when it touches users' topics.
             Some(Role::Switches(..)) => return Ok(Permissions::UNRESTRICTED),
             Some(Role::Builds(view)) => {

@@ -92,10 +92,10 @@ impl Comparison {
     async fn forget_late_columns(&self, run: (u64, u64)) -> Result<(), SqlError> {
         let decide = async |catalog: &Catalog| {
             let sink = catalog.get(&self.name).filter(|it| it.run() == run);
-            let sink = sink.filter(|it| !it.late_columns.is_empty()).cloned();
-            Ok(Vec::from_iter(sink.map(|mut sink| {
-                sink.late_columns.clear();
-                (self.name.clone(), Some(sink))
+            let sink = sink.filter(|it| !it.late_columns().is_empty()).cloned();
+            Ok(Vec::from_iter(sink.and_then(|mut sink| {
+                sink.sink_mut()?.late_columns.clear();
+                Some((self.name.clone(), Some(sink)))
             })))
         };
         let cluster = Cluster::connect(self.cluster.clone()).await?;
@@ -219,7 +219,10 @@ impl Comparison {
 
 /// The fields of its records that a sink doesn't copy, although nobody has chosen to leave them out.
 pub(crate) fn uncopied(job: &Definition, catalog: &Catalog) -> Option<String> {
-    let input = job.reads.first().filter(|_| job.kind == ObjectKind::Sink)?;
+    let input = job
+        .reads
+        .first()
+        .filter(|_| job.kind() == ObjectKind::Sink)?;
     catalog.get(input)?.missing_columns(input)
 }
 
@@ -229,7 +232,7 @@ pub(crate) fn sharer(name: &str, catalog: &Catalog) -> Option<String> {
         Destination::Table { system, table, .. } => Some((system, table)),
         Destination::Topic(_) => None,
     };
-    let is_sink = |job: &&Definition| job.kind == ObjectKind::Sink;
+    let is_sink = |job: &&Definition| job.kind() == ObjectKind::Sink;
     let own = Some(table(catalog.get(name).filter(is_sink)?)?);
     let mut jobs = catalog.jobs().into_iter();
     let (other, _) =

@@ -157,7 +157,7 @@ impl JobReport {
         Some(Self {
             run: definition.run(),
             state: JobState::Failed,
-            problem: Some(unreadable(name, definition.unreadable.as_ref()?).message),
+            problem: Some(unreadable(name, definition.unreadable()?).message),
             ..Self::default()
         })
     }

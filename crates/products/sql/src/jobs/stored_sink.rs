@@ -22,6 +22,7 @@ pub(crate) fn stored_sink(definition: &Definition, catalog: &Catalog) -> Result<
     let source = catalog.topics().get(&from.text).cloned();
     let source = source.ok_or_else(|| SqlError::new(format!("{} doesn't exist", from.text)))?;
     let mut sink = SinkJob::new(&name, source, options, definition.directory.as_ref())?;
-    sink.narrower.clone_from(&definition.narrower);
-    Ok(sink.refilling(definition.is_rebuilt, definition.refills_from.clone()))
+    let stored = definition.sink().cloned().unwrap_or_default();
+    sink.narrower = stored.narrower;
+    Ok(sink.refilling(stored.is_rebuilt, stored.refills_from))
 }

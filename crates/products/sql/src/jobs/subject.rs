@@ -26,10 +26,10 @@ impl Subject {
         job @ (name, definition): (&str, &Definition),
         catalog: &Catalog,
     ) -> Result<Self, SqlError> {
-        if let Some(Role::Builds(view)) = &definition.role {
+        if let Some(Role::Builds(view)) = definition.role() {
             return Self::next_version(view, catalog);
         }
-        if let Some(trial) = &definition.trial {
+        if let Some(trial) = definition.trial() {
             let mut view = Self::of((name, &trial.definition), catalog)?.into_view()?;
             let own = TrialNames::of_job(name);
             (view.name, view.topic, view.dead_letters) = (own.job, own.rows, own.dead_letters);
@@ -53,8 +53,10 @@ impl Subject {
             }
             _ => return Err(SqlError::new("this isn't a view or a sink")),
         };
-        (view.edition, view.stores_sources) = (definition.edition, definition.stores_sources);
-        view.surroundings.has_raw_keys = !definition.is_since_release_5;
+        if let Some(query) = definition.query() {
+            (view.edition, view.surroundings.has_raw_keys) = (query.edition, query.has_raw_keys);
+        }
+        view.stores_sources = definition.stores_sources();
         for input in &definition.reads {
             let tables = catalog
                 .origin_rows(input)
@@ -66,7 +68,7 @@ impl Subject {
                     .upstream
                     .insert(topic.to_owned(), catalog.upstream(topic));
             }
-            if catalog.get(input).is_some_and(|it| it.is_inferred) {
+            if catalog.get(input).is_some_and(|it| it.is_inferred()) {
                 view.surroundings.guessed.insert(input.clone());
             }
         }
@@ -100,7 +102,11 @@ impl Subject {
         );
         let mut view = Self::of((name, &next.definition), &after)?.into_view()?;
         let mut granted = vec![own.rows.clone(), own.dead_letters.clone()];
-        granted.extend(next.definition.has_late_topic.then(|| late_topic(&own.job)));
+        granted.extend(
+            next.definition
+                .has_late_topic()
+                .then(|| late_topic(&own.job)),
+        );
         let (mut topics, mut ids) = (BTreeMap::new(), BTreeMap::new());
         for (other, _, next) in catalog.replaced(&next.root.0) {
             if let (Some(built), Some(topic)) = (&next.built, after.topic_of(other)) {
@@ -138,7 +144,7 @@ fn expanded(
     if let Some(Statement::CreateView { query, .. } | Statement::Insert { query, .. }) =
         &mut statement
     {
-        let functions = definition.functions.iter();
+        let functions = definition.functions().iter();
         services = catalog
             .expand_with(
                 query,

@@ -111,7 +111,7 @@ fn inputs<'a>(next: &'a Next, steps: &'a [Step<'a>], after: &'a Catalog) -> Vec<
 fn checkpoint_time(steps: &[Step<'_>], after: &Catalog) -> Duration {
     /// One may be in progress, one has the records, and one has the windows that they close.
     const CHECKPOINTS: u64 = 3;
-    let on_flink = views(steps).filter(|(_, next, _)| next.definition.is_on_flink);
+    let on_flink = views(steps).filter(|(_, next, _)| next.definition.is_on_flink());
     let intervals = on_flink.filter_map(|(name, next, _)| {
         let view = Subject::of((name, &next.definition), after).and_then(Subject::into_view);
         Some(view.ok()?.flink?.interval.unsigned_abs())
@@ -181,7 +181,7 @@ impl Switch {
             }
             Phase::Draining => {
                 let has_savepoint =
-                    |(_, old, next): &Step<'_>| old.is_on_flink || next.definition.is_on_flink;
+                    |(_, old, next): &Step<'_>| old.is_on_flink() || next.definition.is_on_flink();
                 let limit = match steps.iter().any(has_savepoint) {
                     true => DRAIN_TIME_MAX + checkpoint_time(steps, after) + FLINK_OPERATION,
                     false => DRAIN_TIME_MAX,
@@ -282,7 +282,7 @@ impl Switch {
         let origins = after.origins(views(steps).flat_map(|it| it.1.definition.reads.clone()));
         for (name, job) in after.in_order() {
             // Flink commits its positions only with a checkpoint.
-            let is_ours = job.is_job() && !job.is_on_flink;
+            let is_ours = job.is_job() && !job.is_on_flink();
             if !is_ours || !origins.contains(name) || steps.iter().any(|it| it.0 == name) {
                 continue;
             }
@@ -319,7 +319,7 @@ impl Switch {
         settles: bool,
     ) -> Result<(), SqlError> {
         let (Some(ends), began) = (ends, Instant::now()) else {
-            return match next.definition.is_on_flink {
+            return match next.definition.is_on_flink() {
                 true => Err(SqlError::new(
                     "Flink can't start while an input topic is missing",
                 )),

@@ -82,7 +82,7 @@ pub(crate) struct Surroundings {
     pub(crate) origins: Vec<String>,
     /// Its inputs whose columns nobody has declared.
     pub(crate) guessed: BTreeSet<String>,
-    /// The opposite of the definition's `is_since_release_5`.
+    /// See `QueryDetails::has_raw_keys`.
     pub(crate) has_raw_keys: bool,
     /// For a next version: the topic that will get its rows, and the topics of the replacement, which no ACL of its owner covers.
     pub(crate) beside: Option<(String, Vec<String>)>,

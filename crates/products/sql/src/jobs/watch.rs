@@ -82,7 +82,7 @@ impl JobWatch {
                 let current = JobReport::of_unreadable(name, definition).or(current);
                 WatchedJob {
                     name: name.to_owned(),
-                    kind: definition.kind,
+                    kind: definition.kind(),
                     sql: hide_passwords(&definition.statement),
                     inputs: definition
                         .reads
@@ -90,12 +90,11 @@ impl JobWatch {
                         .filter_map(|name| topic(name))
                         .collect(),
                     tables: catalog.tables_of(definition),
-                    destination: match definition.kind {
+                    destination: match definition.kind() {
                         ObjectKind::Sink => stored_sink(definition, &catalog)
                             .ok()
                             .map(|sink| sink.destination()),
-                        _ => topic(definition.writes.as_deref().unwrap_or(name))
-                            .map(Destination::Topic),
+                        _ => topic(definition.writes().unwrap_or(name)).map(Destination::Topic),
                     },
                     dead_letters: definition.dead_letters.clone(),
                     is_paused: definition.is_paused,

@@ -4,6 +4,7 @@ mod excess;
 mod homes;
 mod jobs;
 mod launch;
+mod migration;
 mod paths;
 mod states;
 
@@ -123,7 +124,11 @@ pub struct SqlWorker {
 impl SqlWorker {
     pub(crate) fn start_with(options: WorkerOptions, widen: Widen) -> std::io::Result<Self> {
         let thread = ServiceThread::spawn("jobs", ServicePriority::Normal, async move |stop| {
-            let _ = Sql::worker(options, widen).run_until(stop).await; // dropping the sender is the signal
+            let migrating = migration::run(options.cluster.clone(), options.topics.clone());
+            tokio::select! {
+                _ = Sql::worker(options, widen).run_until(stop) => {} // dropping the sender is the signal
+                never = Box::pin(migrating) => match never {},
+            }
             Ok(())
         })?;
         Ok(Self { _thread: thread })
@@ -140,17 +145,12 @@ impl Sql {
             files: options.files.clone(),
             helps_out: options.helps_out,
             knows_owners: options.owners.are_known(),
-            knows_groups: true,
             has_flink: options.flink.is_some(),
             site: context.site.clone(),
         };
         let joining = Joining {
             group: WORKERS.to_owned(),
-            me: TeamMember {
-                id: options.id.clone(),
-                name: options.name.clone(),
-                abilities: abilities.encode(),
-            },
+            me: TeamMember::new(options.id.clone(), options.name.clone(), abilities.encode()),
             keeps_membership: options.keeps_membership,
             is_in_cluster: options.site.is_some(),
         };
@@ -250,15 +250,19 @@ impl Definitions for Following {
             suited.entry(self.unit(name)).or_insert_with(|| {
                 units.push(self.unit(name));
                 let mut suited = abilities::suited(&all, &ids, job);
-                // A worker of release 0.4 can join after the upgrade, and refuses such a view.
-                suited.retain(|at| all[*at].knows_groups || !self.grouping.ids.contains_key(*name));
+                // A worker of an earlier release can join after the migration, and can't read the definition.
+                suited
+                    .retain(|at| !(team.workers[*at].is_outdated() && self.catalog.is_migrated()));
                 suited
             });
         }
         let mine = team.mine(&units, |worker, unit| {
             suited.get(unit).is_some_and(|all| all.contains(&worker))
         });
-        let (mine, names) = (mine.collect(), jobs.into_iter().map(|(name, _)| name));
+        let (mine, names) = (
+            mine.into_iter().collect::<BTreeSet<_>>(),
+            jobs.into_iter().map(|(name, _)| name),
+        );
         names
             .filter(|name| mine.contains(self.unit(name)))
             .map(str::to_owned)

@@ -87,17 +87,10 @@ impl Session {
             let mut changes = new_sources(&rights, inferred, &mut after)?;
             let first = after.next_number();
             for ((step, next), number) in steps.iter().zip(&nexts).zip(first..) {
-                let mut next = Box::new(next.clone());
+                let mut next = next.clone();
                 (next.root.1, next.definition.number) = (first, number);
-                let old = catalog.get(&step.name).unwrap_or(&step.old).clone();
-                let mut new = Definition {
-                    next: Some(next),
-                    ..old
-                };
-                if step.keeps_state {
-                    new = new.in_phase(Some(Phase::Preparing), when::now_ms());
-                }
-                changes.push((step.name.clone(), Some(new)));
+                let old = catalog.get(&step.name).unwrap_or(&step.old);
+                changes.push((step.name.clone(), Some(old.with_next(Some(next)))));
             }
             Ok(changes)
         };
@@ -163,7 +156,7 @@ impl Session {
         let Some((built, report)) = next.built.as_ref().zip(report_of(next, reports)) else {
             return Ok(None);
         };
-        let is_unanswered = next.definition.is_on_flink
+        let is_unanswered = next.definition.is_on_flink()
             && report.state == JobState::Retrying
             && hindered > FLINK_FIRST_CONTACT
             && flink::is_untried(&self.connected().await?.cluster, &built.job).await?;
@@ -217,7 +210,7 @@ impl Session {
         end(&before, true)?;
         let mut on_flink = before.replaced(root);
         // The job in the state of a drill is production's.
-        on_flink.retain(|(_, old, next)| next.definition.is_on_flink && !old.is_held);
+        on_flink.retain(|(_, old, next)| next.definition.is_on_flink() && !old.is_held);
         if !on_flink.is_empty() {
             let pause = async |catalog: &Catalog| end(catalog, false);
             self.connected().await?.definitions.change(pause).await?;
@@ -272,7 +265,6 @@ async fn next_of(
         author: step.author.clone(),
         starts_anew: step.starts_anew,
         keeps_state: step.keeps_state,
-        held_for: step.old.waits_for.clone(),
         must_process_all,
         must_read_all,
         ..Next::new((root.to_owned(), 0), step.new.clone(), when::now_ms())
@@ -312,7 +304,7 @@ fn blocker<'a>(
     reports: &'a BTreeMap<String, JobReport>,
 ) -> Option<&'a str> {
     let on_flink = steps.iter().flat_map(|(name, old, next)| {
-        let new = report_of(next, reports).filter(|_| next.definition.is_on_flink);
+        let new = report_of(next, reports).filter(|_| next.definition.is_on_flink());
         let old = reports.get(*name).filter(|_| old.is_leaving_flink());
         new.into_iter().chain(old)
     });

@@ -61,7 +61,10 @@ impl Session {
     ) -> Result<Vec<String>, SqlError> {
         let origins = catalog.origins(names.iter().copied().map(str::to_owned));
         let mut all = Box::pin(self.differences(&origins, catalog)).await?;
-        for (name, source) in origins.iter().filter_map(|it| Some((it, catalog.get(it)?))) {
+        for (name, source) in origins
+            .iter()
+            .filter_map(|it| Some((it, catalog.get(it)?.topic()?)))
+        {
             for (columns, cause) in [
                 (&source.text_numbers, Cause::Decimal),
                 (&source.enums, Cause::Enum),

@@ -13,7 +13,7 @@ use mainstem_syntax::statement::{Control, Name, ObjectKind, SCHEMAS, Statement, 
 
 use super::create::STORED_PASSWORD;
 use super::{GLANCE, JobListing, Session, StatementResult};
-use crate::catalog::definitions::{Aside, Catalog, Change, Definition};
+use crate::catalog::definitions::{Catalog, Change, Definition, Details};
 use crate::catalog::permission::{PermissionError, is_admin, require_admin};
 use crate::jobs::connector_options::properties;
 use crate::jobs::report::{JobReport, JobState};
@@ -48,14 +48,14 @@ impl Session {
             (Statement::CreateSink { name, from, .. }, _) if all.is_database(&from.text) => {
                 self.create_connector(name, Some(&from.text), text).await
             }
-            (Statement::Drop { kind, cascades, .. }, Some(found)) if *kind == found.kind => {
+            (Statement::Drop { kind, cascades, .. }, Some(found)) if *kind == found.kind() => {
                 self.drop_connector(&subject.text, *cascades).await
             }
             (Statement::Control(control, _), _) => {
                 self.control_connector(*control, &subject.text).await
             }
             (_, found) => {
-                let kind = found.map_or(ObjectKind::Sink, |it| it.kind);
+                let kind = found.map_or(ObjectKind::Sink, |it| it.kind());
                 Err(SqlError::new(format!("{} is a {kind}", subject.text))
                     .of(ErrorClass::WrongKind))
             }
@@ -75,8 +75,10 @@ impl Session {
             directory: self.directory.display().to_string(),
             reads: Vec::from_iter(from.map(str::to_owned)),
             owner: self.rights.caller().map(ToString::to_string),
-            aside: Some(Aside::Connector { is_dropped: false }),
-            ..Definition::new(from.map_or(ObjectKind::Source, |_| ObjectKind::Sink))
+            ..Definition::new(Details::Connector {
+                is_source: from.is_none(),
+                is_dropped: false,
+            })
         };
         let placed = |error: SqlError| SqlError {
             place: name.place,
@@ -219,7 +221,7 @@ impl Session {
         let mut reports = self.reports().await?;
         let listing = |(name, definition): (&String, &Definition)| JobListing {
             name: name.clone(),
-            kind: definition.kind,
+            kind: definition.kind(),
             dead_letters: String::new(),
             late: String::new(),
             report: reports.remove(name).filter(|it| it.run == definition.run()),
@@ -241,7 +243,7 @@ fn creation(
         let error = SqlError::new(format!("\"{name}\" exists with another definition"));
         return Err(error
             .of(ErrorClass::TableExists)
-            .hint(format!("DROP {} {name} first", old.kind)));
+            .hint(format!("DROP {} {name} first", old.kind())));
     }
     if all.get(name).is_some() || all.asides.contains_key(name) || SCHEMAS.contains(&name) {
         let name = name.to_owned();
@@ -263,7 +265,7 @@ fn creation(
     if let Some(topic) = topics
         .iter()
         .find(is_own)
-        .filter(|_| new.kind == ObjectKind::Source)
+        .filter(|_| new.kind() == ObjectKind::Source)
     {
         let error = SqlError::new(format!(
             "topic {topic} exists, and the tables of {name} need all topics that start with \"{name}.\""

@@ -17,6 +17,7 @@ use mainstem_views::registry::derive;
 
 use super::undeclared::{Inputs, with_later_columns};
 use super::{Session, StatementResult, check_inputs, retention};
+use crate::catalog::definitions::migration::with_nested_text;
 use crate::catalog::definitions::{Catalog, Change, Definition};
 use crate::catalog::permission::{PermissionError, check_drop, check_rows, require_admin, visible};
 use crate::define::disorder::Disorder;
@@ -34,7 +35,7 @@ impl Session {
         statement: String,
     ) -> Result<StatementResult, SqlError> {
         let kind = kind_of(&schema);
-        let same = |old: &Definition| old.kind == kind && old.schema.as_ref() == Some(&schema);
+        let same = |old: &Definition| old.kind() == kind && old.schema.as_ref() == Some(&schema);
         let cluster = self.connected().await?.cluster.clone();
         let new = |draft: Draft<'_>| Ok((draft.topic(schema.clone()), None));
         let created = self
@@ -76,17 +77,11 @@ impl Session {
     async fn adopt(&mut self, name: &Name) -> Result<(), SqlError> {
         let rights = self.rights.clone();
         let decide = async |all: &Catalog| -> Result<Vec<Change>, SqlError> {
-            let Some(old) = all.get(&name.text).filter(|old| old.is_inferred) else {
+            let Some(old) = all.get(&name.text).filter(|old| old.is_inferred()) else {
                 return Ok(Vec::new());
             };
             check_drop(&rights, &name.text, old)?;
-            Ok(vec![(
-                name.text.clone(),
-                Some(Definition {
-                    is_inferred: false,
-                    ..old.clone()
-                }),
-            )])
+            Ok(vec![(name.text.clone(), Some(old.clone().declared()))])
         };
         let definitions = &mut self.connected().await?.definitions;
         match decide(&definitions.catalog().await?).await {
@@ -123,9 +118,14 @@ impl Session {
     ) -> Result<StatementResult, SqlError> {
         check_rows(&self.rights, &schema.topic)?;
         let catalog = self.catalog().await?;
-        let old = catalog
-            .get(&name.text)
-            .filter(|old| same_text(&old.statement, &statement));
+        // Without the option `nested`, an existing source keeps its choice.
+        let texts = [Some(statement.clone()), with_nested_text(&statement)];
+        let old = catalog.get(&name.text).filter(|old| {
+            texts
+                .iter()
+                .flatten()
+                .any(|it| same_text(&old.statement, it))
+        });
         let schema = match old.and_then(|old| old.schema.clone()) {
             Some(schema) => schema,
             None => {
@@ -248,9 +248,11 @@ impl Session {
             let (mut definition, sink) = draft.sink(name, &from, options.clone())?;
             may_repeat.store(sink.guarantee() == Guarantee::AtLeastOnce, Relaxed);
             caution.get_or_init(|| sink.caution());
-            definition.refills_from.clone_from(&refills_from);
-            let near = |file| Site::id_above(file).or((!is_lone).then(String::new));
-            definition.near = definition.file.as_deref().and_then(near);
+            if let Some(sink) = definition.sink_mut() {
+                sink.refills_from.clone_from(&refills_from);
+                let near = |file| Site::id_above(file).or((!is_lone).then(String::new));
+                sink.near = sink.file.as_deref().and_then(near);
+            }
             Ok((definition, None))
         };
         let created = self

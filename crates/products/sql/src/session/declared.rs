@@ -14,7 +14,7 @@ use super::output::check_creatable;
 use super::store::check_free;
 use super::trial::trial_of;
 use crate::catalog::definitions::trial::FlinkTrial;
-use crate::catalog::definitions::{Aside, Catalog, Definition};
+use crate::catalog::definitions::{Catalog, Definition, Details};
 use crate::catalog::permission::{PermissionError, is_admin, require_admin};
 use crate::define::check_dead_letters;
 use crate::script::Planned;
@@ -132,20 +132,20 @@ impl Session {
             .into_iter()
             .map(|(name, stored)| Defined {
                 name: name.to_owned(),
-                kind: stored.kind,
+                kind: stored.kind(),
                 text: stored.statement.clone(),
                 schema: stored.schema.clone(),
                 reads: stored.reads.clone(),
-                writes: stored.writes.clone(),
+                writes: stored.writes().map(str::to_owned),
             });
         let functions = catalog
             .asides
             .iter()
-            .filter(|(_, it)| it.aside == Some(Aside::Function));
+            .filter(|(_, it)| it.details == Details::Function);
         let functions = functions.map(|(key, it)| Defined::function((key, &it.statement)));
         let databases = catalog
             .connectors()
-            .filter(|(_, it)| it.kind == ObjectKind::Source && is_admin(&self.rights));
+            .filter(|(_, it)| it.kind() == ObjectKind::Source && is_admin(&self.rights));
         let databases = databases.map(|(name, it)| Defined::database((name, &it.statement)));
         Ok(functions.chain(databases).chain(all).collect())
     }
@@ -162,7 +162,7 @@ impl Session {
     pub async fn sink_directories(&mut self) -> Result<BTreeMap<String, PathBuf>, SqlError> {
         let catalog = self.catalog().await?;
         let jobs = catalog.jobs().into_iter();
-        let sinks = jobs.filter(|(_, job)| job.kind == ObjectKind::Sink);
+        let sinks = jobs.filter(|(_, job)| job.kind() == ObjectKind::Sink);
         Ok(sinks
             .map(|(name, sink)| (name.to_owned(), PathBuf::from(&sink.directory)))
             .collect())

@@ -103,7 +103,7 @@ impl Session {
                         .filter(|it| !it.has_hidden_key)
                         .map(|it| it.primary_key.clone())
                         .unwrap_or_default(),
-                    is_guessed: found.map_or_else(|| files.contains(&name), |it| it.is_inferred),
+                    is_guessed: found.map_or_else(|| files.contains(&name), |it| it.is_inferred()),
                     statement: found.map(|it| it.statement.clone()).unwrap_or_default(),
                     name,
                     kind,
@@ -112,7 +112,7 @@ impl Session {
             let mut all = Vec::from_iter(names.into_iter().map(relation));
             for (source, _) in catalog
                 .connectors()
-                .filter(|it| it.1.kind == ObjectKind::Source)
+                .filter(|it| it.1.kind() == ObjectKind::Source)
             {
                 for (topic, description) in self.tables_of(source).await? {
                     if let Some(own) = all
@@ -241,8 +241,8 @@ impl Session {
             let found = catalog
                 .get(&view.text)
                 .ok_or_else(|| super::missing(view, &catalog))?;
-            if found.kind != ObjectKind::View {
-                let error = SqlError::new(format!("{} is a {}", view.text, found.kind));
+            if found.kind() != ObjectKind::View {
+                let error = SqlError::new(format!("{} is a {}", view.text, found.kind()));
                 return Err(error.of(mainstem_syntax::error::ErrorClass::WrongKind));
             }
             self.checked.clear();

@@ -1,6 +1,6 @@
 //! `DROP`: removes definitions. The topic of a view stays, and so does everything that sinks have written.
 //!
-//! Invariant: one change removes all names of a statement, or none. Those with a state or a topic to delete stay as [`Aside::Dropped`] until that is done.
+//! Invariant: one change removes all names of a statement, or none. Those with a state or a topic to delete stay, with `dropped_by`, until that is done.
 //! So a new job never meets the old state, and the same statement finishes an interrupted one.
 
 use std::time::Instant;
@@ -17,7 +17,7 @@ use super::declared::unplaced;
 use super::jobs::STOP;
 use super::{GLANCE, Session, StatementResult, missing};
 use crate::catalog::definitions::next::Phase;
-use crate::catalog::definitions::{Aside, Catalog, Change, Definition};
+use crate::catalog::definitions::{Catalog, Change, Definition, Details, Leftover};
 use crate::catalog::permission::{check_drop, visible};
 use crate::jobs::report::Reporter;
 use crate::jobs::{switch, traces};
@@ -45,21 +45,23 @@ impl Session {
             // PostgreSQL's catalog lists a source as a table.
             Some(found)
                 if words.deletes_topic
-                    && matches!(found.kind, ObjectKind::Source | ObjectKind::Table) =>
+                    && matches!(found.kind(), ObjectKind::Source | ObjectKind::Table) =>
             {
                 let topic = catalog.topic_of(&name.text).unwrap_or(&name.text);
                 self.deletable_topic((&name.text, topic), None, &all)
                     .await?
             }
-            Some(found) if found.kind == kind => None,
-            Some(found) if kind == ObjectKind::Table && found.own_topic.is_some() => {
+            Some(found) if found.kind() == kind => None,
+            Some(found) if kind == ObjectKind::Table && found.own_topic().is_some() => {
                 self.own_topic((&name.text, found), &all).await?
             }
             Some(found) => {
-                return Err(SqlError::new(format!("{} is a {}", name.text, found.kind))
-                    .of(ErrorClass::WrongKind)
-                    .hint(format!("DROP {} {}", found.kind, name.text))
-                    .at(name.place));
+                return Err(
+                    SqlError::new(format!("{} is a {}", name.text, found.kind()))
+                        .of(ErrorClass::WrongKind)
+                        .hint(format!("DROP {} {}", found.kind(), name.text))
+                        .at(name.place),
+                );
             }
             None => {
                 let names = unfinished(&self.rights, &name.text, &all)?;
@@ -184,7 +186,7 @@ impl Session {
         if found.is_job() {
             self.remove_state(name).await?;
         }
-        if found.kind == ObjectKind::View {
+        if found.kind() == ObjectKind::View {
             let cluster = &self.connected().await?.cluster;
             traces::dismiss_letters(cluster, &name.text, &found.dead_letters).await?;
         }
@@ -218,14 +220,11 @@ impl Session {
         if let Some(rows) = found
             .schema
             .as_ref()
-            .filter(|_| found.kind == ObjectKind::View)
+            .filter(|_| found.kind() == ObjectKind::View)
         {
             cluster.fence_producer(&Job::new(name, &[]).id()).await?;
             wait_until_visible(cluster, &rows.topic).await?;
-            let new = leftover(cluster, &rows.topic).await?.map(|it| Definition {
-                aside: Some(it),
-                ..Definition::new(ObjectKind::PlainView)
-            });
+            let new = leftover(cluster, &rows.topic).await?.map(Definition::new);
             mark = Some((leftover_key(&rows.topic), new));
         }
         let decide = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
@@ -233,7 +232,7 @@ impl Session {
                 return Ok(Vec::new());
             }
             let topics = cluster.topics().await?;
-            let is_gone = |it: &Definition| matches!(&it.aside, Some(Aside::Leftover { id, .. }) if topics.iter().all(|it| it.id != *id));
+            let is_gone = |it: &Definition| matches!(&it.details, Details::Leftover(Leftover { id, .. }) if topics.iter().all(|it| it.id != *id));
             let gone = catalog.asides.iter().filter(|(_, it)| is_gone(it));
             let mut changes = Vec::from_iter(gone.map(|(key, _)| (key.clone(), None)));
             changes.push((name.to_owned(), None));
@@ -274,11 +273,8 @@ fn removals(
             .get(name)
             .filter(|it| it.is_job() || own_topic.is_some());
         *new = found.map(|it| Definition {
-            own_topic,
-            aside: Some(Aside::Dropped {
-                root: root.to_owned(),
-            }),
-            ..it.clone()
+            dropped_by: Some(root.to_owned()),
+            ..it.clone().with_own_topic(own_topic)
         });
     }
     Ok(changes)
@@ -286,7 +282,7 @@ fn removals(
 
 fn dropped<'a>(name: &str, catalog: &'a Catalog) -> Option<&'a Definition> {
     let found = catalog.asides.get(name);
-    found.filter(|it| matches!(it.aside, Some(Aside::Dropped { .. })))
+    found.filter(|it| it.dropped_by.is_some())
 }
 
 /// The names that an earlier `DROP` of this name hasn't freed yet.
@@ -297,7 +293,11 @@ fn unfinished<'a>(
 ) -> Result<Vec<&'a str>, SqlError> {
     let mut names = Vec::new();
     for (other, found) in &*all.asides {
-        if matches!(&found.aside, Some(Aside::Dropped { root }) if root == name || other == name) {
+        if found
+            .dropped_by
+            .as_ref()
+            .is_some_and(|root| root == name || other == name)
+        {
             check_drop(rights, name, found)?;
             names.push(other.as_str());
         }
@@ -311,9 +311,8 @@ pub(super) fn check_dropped(name: &str, catalog: &Catalog) -> Result<(), SqlErro
         return Ok(());
     };
     let kind = found
-        .own_topic
-        .as_ref()
-        .map_or(found.kind, |_| ObjectKind::Table);
+        .own_topic()
+        .map_or(found.kind(), |_| ObjectKind::Table);
     let hint = format!("if it was interrupted: DROP {kind} {}", identifier(name));
     Err(SqlError::new(format!("the DROP of {name} hasn't finished")).hint(hint))
 }
@@ -323,13 +322,13 @@ fn leftover_key(topic: &str) -> String {
 }
 
 /// The mark for a topic as it is now.
-async fn leftover(cluster: &Cluster, topic: &str) -> Result<Option<Aside>, ClientError> {
+async fn leftover(cluster: &Cluster, topic: &str) -> Result<Option<Details>, ClientError> {
     let end = super::output::unsealed(cluster, traces::ends(cluster, &[topic]).await?)
         .await
         .values()
         .sum();
     let found = cluster.find_topic(topic).await?;
-    Ok(found.map(|it| Aside::Leftover { id: it.id, end }))
+    Ok(found.map(|it| Details::Leftover(Leftover { id: it.id, end })))
 }
 
 /// True if a dropped view has left this topic, and nobody has written to it since.
@@ -339,7 +338,7 @@ pub(super) async fn is_leftover(
     catalog: &Catalog,
 ) -> Result<bool, ClientError> {
     match catalog.asides.get(&leftover_key(topic)) {
-        Some(mark) => Ok(leftover(cluster, topic).await? == mark.aside),
+        Some(mark) => Ok(leftover(cluster, topic).await?.as_ref() == Some(&mark.details)),
         None => Ok(false),
     }
 }
@@ -387,7 +386,7 @@ fn check_removable(
     }
     let kind = shown
         .get(reader)
-        .map_or(ObjectKind::View, |reader| reader.kind);
+        .map_or(ObjectKind::View, |reader| reader.kind());
     Err(SqlError::new(format!("{reader} uses {name}"))
         .of(ErrorClass::HasUsers)
         .hint(format!("first: DROP {kind} {reader}")))

@@ -19,7 +19,7 @@ impl Session {
         view: &Definition,
     ) -> Result<(), SqlError> {
         // The job in the state of a drill is production's.
-        if !view.is_on_flink || view.is_held {
+        if !view.is_on_flink() || view.is_held {
             return Ok(());
         }
         self.change(name, |found| Definition {
@@ -57,7 +57,7 @@ impl Session {
         name: &str,
         view: &Definition,
     ) -> Result<(), SqlError> {
-        if view.is_on_flink {
+        if view.is_on_flink() {
             clean_up(&self.connected().await?.cluster, name, view.number).await?;
         }
         Ok(())

@@ -80,7 +80,7 @@ impl Session {
         let shown = self.catalog().await?;
         let mut keepers = shown.jobs();
         keepers.retain(|(_, job)| {
-            job.functions
+            job.functions()
                 .get(&name.text)
                 .is_some_and(|it| *it != statement)
         });
@@ -164,7 +164,7 @@ fn check_uncalled(
     let is_service = is_service(&function.statement);
     // A job has its own copy of an expression.
     let calls =
-        |it: &Definition| (is_service || !it.is_job()) && it.functions.contains_key(&name.text);
+        |it: &Definition| (is_service || !it.is_job()) && it.functions().contains_key(&name.text);
     let needs = |(_, it): &(&str, &Definition)| {
         calls(it) || it.next.as_ref().is_some_and(|next| calls(&next.definition))
     };
@@ -174,7 +174,7 @@ fn check_uncalled(
     let error = match visible(rights, all.clone()).get(view) == Some(caller) {
         true => SqlError::new(format!("{view} calls {}", name.text)).hint(format!(
             "first: DROP {} {}",
-            caller.kind,
+            caller.kind(),
             identifier(view)
         )),
         false => SqlError::new(format!(
@@ -196,10 +196,10 @@ fn followers(
     for (job, definition) in catalog
         .jobs()
         .into_iter()
-        .filter(|(_, it)| it.calls_services)
+        .filter(|(_, it)| it.calls_services())
     {
         let own = definition
-            .functions
+            .functions()
             .get(name)
             .map(|it| FunctionDefinition::stored(it));
         let Some(old) = own.transpose()?.and_then(|it| it.service) else {
@@ -220,7 +220,9 @@ fn followers(
         }
         catalog.check_settled([job].into_iter())?;
         let mut next = definition.clone();
-        next.functions.insert(name.clone(), statement.to_owned());
+        if let Some(own) = next.expansion_mut() {
+            own.functions.insert(name.clone(), statement.to_owned());
+        }
         next.restarts += OWN_RESTART;
         changes.push((job.to_owned(), Some(next)));
     }
@@ -245,7 +247,7 @@ fn check_body(function: &FunctionDefinition, catalog: &Catalog) -> Result<(), Sq
 /// A plain view follows the new version. The error names no view, because the user may not see it.
 fn check_callers(name: &str, after: &Catalog) -> Result<(), SqlError> {
     for (view, definition) in after.in_order() {
-        if definition.is_job() || !definition.functions.contains_key(name) {
+        if definition.is_job() || !definition.functions().contains_key(name) {
             continue;
         }
         let mut query = generated(&format!("SELECT * FROM {}", identifier(view)))?;

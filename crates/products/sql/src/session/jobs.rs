@@ -83,7 +83,7 @@ impl Session {
             let report = reports.remove(name).filter(|report| report.run == run);
             JobListing {
                 name: name.to_owned(),
-                kind: definition.kind,
+                kind: definition.kind(),
                 dead_letters: definition.dead_letters.clone(),
                 late: late_topic(name),
                 report: JobReport::of_unreadable(name, definition).or(report),
@@ -177,7 +177,7 @@ impl Session {
                 // Each look costs the node several requests, so a long wait looks less often.
                 tokio::time::sleep((began.elapsed() / 10).clamp(GLANCE, 25 * GLANCE)).await;
             }
-            let result = definition.writes.as_deref().unwrap_or(name);
+            let result = definition.writes().unwrap_or(name);
             if let Some(schema) = topics.get(result) {
                 wait_until_visible(&cluster, &schema.topic).await?;
                 goals.remove(&schema.topic);
@@ -249,7 +249,7 @@ impl Session {
         match catalog.get(&name.text) {
             Some(found) if found.is_job() => found.hold().map(SqlError::new).map_or(Ok(()), Err)?,
             Some(found) => {
-                let message = format!("{} is a {}, which doesn't run", name.text, found.kind);
+                let message = format!("{} is a {}, which doesn't run", name.text, found.kind());
                 return Err(SqlError::new(message).at(name.place));
             }
             None => return Err(missing(name, &catalog)),
@@ -284,7 +284,7 @@ impl Session {
                 if state == JobState::Paused
                     && catalog
                         .get(&name.text)
-                        .is_some_and(|it| it.is_on_flink && !it.is_held)
+                        .is_some_and(|it| it.is_on_flink() && !it.is_held)
                 {
                     self.await_end_on_flink(&name.text).await?;
                 }
@@ -298,7 +298,10 @@ impl Session {
 }
 
 /// A job's definition after `PAUSE`, `RESUME` or `RESTART`.
-fn controlled(found: Definition, control: Control) -> Definition {
+fn controlled(mut found: Definition, control: Control) -> Definition {
+    if let (Control::Restart, Some(sink)) = (control, found.sink_mut()) {
+        sink.late_columns.clear();
+    }
     match control {
         Control::Pause => Definition {
             is_paused: true,
@@ -313,7 +316,6 @@ fn controlled(found: Definition, control: Control) -> Definition {
             is_held: false,
             is_paused: false,
             restarts: found.restarts + 1,
-            late_columns: Vec::new(),
             next: found.next.map(|mut next| {
                 next.definition.restarts += 1;
                 next

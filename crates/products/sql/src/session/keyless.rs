@@ -57,10 +57,7 @@ impl Session {
                 let old = all
                     .get(&name.text)
                     .filter(|it| it.schema.as_ref() == Some(&schema));
-                let new = old.map(|it| Definition {
-                    own_topic: own_topic.clone(),
-                    ..it.clone()
-                });
+                let new = old.map(|it| it.clone().with_own_topic(own_topic.clone()));
                 Ok(Vec::from_iter(new.map(|it| (name.text.clone(), Some(it)))))
             };
             self.connected().await?.definitions.change(decide).await?;
@@ -80,7 +77,7 @@ impl Session {
         (name, found): (&str, &Definition),
         all: &Catalog,
     ) -> Result<Option<TopicDetail>, SqlError> {
-        match (&found.schema, &found.own_topic) {
+        match (&found.schema, found.own_topic()) {
             (Some(rows), Some(id)) => {
                 self.deletable_topic((name, &rows.topic), Some(id), all)
                     .await

@@ -20,7 +20,7 @@ impl Session {
     ) -> Result<Vec<LakeWriter>, SqlError> {
         let (catalog, mut writers) = (self.catalog().await?, Vec::new());
         for (name, definition) in catalog.jobs() {
-            if definition.kind == ObjectKind::Sink
+            if definition.kind() == ObjectKind::Sink
                 && let Ok(sink) = stored_sink(definition, &catalog)
                 && let Some(options) = sink.lake()
                 && allows_topic(reader, Operation::Read, &sink.from.topic)
@@ -30,7 +30,10 @@ impl Session {
                     job: format!("sink:{name}"),
                     lake: LakeOptions::within(&options.warehouse, &self.readable),
                     tables: Some(vec![TableName { namespace, table }]),
-                    elsewhere: definition.home.clone().filter(|home| home.is_elsewhere()),
+                    elsewhere: definition
+                        .home()
+                        .cloned()
+                        .filter(|home| home.is_elsewhere()),
                 });
             }
         }
@@ -47,7 +50,7 @@ pub(super) async fn open(
 ) -> Result<Vec<(String, LakeTable)>, SqlError> {
     let mut lakes = Vec::new();
     for (name, definition) in names.iter().filter_map(|it| catalog.entry(it)) {
-        if definition.kind != ObjectKind::Sink || defines(query, name) {
+        if definition.kind() != ObjectKind::Sink || defines(query, name) {
             continue;
         }
         require_admin(rights, PermissionError::Sink)?;
@@ -59,7 +62,7 @@ pub(super) async fn open(
                 SqlError::new(message).hint(format!("it copies {from}: SELECT * FROM {from}"))
             );
         };
-        let home = definition.home.as_ref();
+        let home = definition.home();
         if let Some(home) = home.filter(|home| home.is_elsewhere()) {
             let message = format!("the lake of {name} isn't on this machine, but in {home}");
             return Err(SqlError::new(message).hint("run the query on that machine"));

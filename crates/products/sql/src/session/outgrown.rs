@@ -63,10 +63,10 @@ impl Session {
         all: &Catalog,
     ) -> Result<bool, SqlError> {
         let (cluster, mut is_found) = (self.connected().await?.cluster.clone(), false);
-        let views = (steps.iter()).filter(|it| it.query.is_some() && steps[0].old.is_inferred);
+        let views = (steps.iter()).filter(|it| it.query.is_some() && steps[0].old.is_inferred());
         for name in views.flat_map(|it| &it.new.reads) {
             let is_known = others.0.contains_key(name) || steps.iter().any(|it| it.name == *name);
-            let old = all.get(name).filter(|it| it.is_inferred && !is_known);
+            let old = all.get(name).filter(|it| it.is_inferred() && !is_known);
             let Some((old, narrow)) = old.and_then(|it| Some((it, it.schema.as_ref()?))) else {
                 continue;
             };

@@ -6,7 +6,7 @@ use mainstem_access::Operation;
 use std::collections::BTreeMap;
 
 use mainstem_client::{
-    ClientError, Cluster, ConfigChange, ConfigTarget, NewTopic, OffsetSpec, Renewal, when,
+    ClientError, Cluster, ConfigChange, ConfigTarget, NewTopic, OffsetSpec, Renewal,
 };
 use mainstem_exec::topics::{self, create_topic};
 use mainstem_jobs::{Body, grow_topic};
@@ -21,7 +21,7 @@ use super::drop::is_leftover;
 use super::replace::ask_consent;
 use super::trial::trial_of;
 use super::{Session, places, retention};
-use crate::catalog::definitions::{Catalog, Change, Definition};
+use crate::catalog::definitions::{Catalog, Change, Definition, OWN_RESTART};
 use crate::catalog::permission::{PermissionError, allows_topic, is_admin, require_topic};
 use crate::define::Query;
 use crate::define::rebuild::Step;
@@ -143,7 +143,7 @@ impl Session {
                 return match now.get(&name.text).filter(|it| it.number == number) {
                     Some(own) if own.awaits_leftover() => self.remove(name).await.and(Err(error)),
                     // The same statement has finished in another session.
-                    Some(own) if own.waits_for.is_none() => Ok(()),
+                    Some(own) if own.waits_for().is_none() => Ok(()),
                     _ => Err(error),
                 };
             }
@@ -151,7 +151,11 @@ impl Session {
         let release = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
             let held = catalog.get(&name.text);
             let held = held.filter(|it| it.number == number && it.awaits_leftover());
-            let released = held.map(|it| it.in_phase(None, when::now_ms()));
+            let released = held.map(|it| Definition {
+                unfinished: None,
+                restarts: it.restarts + OWN_RESTART,
+                ..it.clone()
+            });
             Ok(Vec::from_iter(
                 released.map(|it| (name.text.clone(), Some(it))),
             ))

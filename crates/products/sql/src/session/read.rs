@@ -42,7 +42,7 @@ impl Session {
             let sources = (&self.connected().await?.cluster, &registry);
             let is_declared = catalog
                 .get(name)
-                .is_some_and(|it| it.kind == ObjectKind::Table);
+                .is_some_and(|it| it.kind() == ObjectKind::Table);
             warnings.extend(retention::has_lost(sources, name, rows, is_declared).await?);
         }
         Ok(warnings)
@@ -172,7 +172,7 @@ impl Session {
         // A switch stores its phase before it touches a topic.
         let now = connected.definitions.catalog().await?;
         let is_same = |name: &&str| {
-            let declared = catalog.get(name).filter(|it| !it.is_inferred);
+            let declared = catalog.get(name).filter(|it| !it.is_inferred());
             declared.is_none_or(|old| now.get(name).is_some_and(|new| new.number == old.number))
         };
         let mut nexts = topics

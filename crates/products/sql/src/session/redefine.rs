@@ -45,7 +45,7 @@ impl Session {
         let inputs = steps.iter().flat_map(|it| it.new.reads.clone());
         let outside = inputs.filter(|input| steps.iter().all(|it| it.name != *input));
         let is_paused = |name: &String| all.get(name).is_some_and(|it| it.is_paused);
-        let has_flink = |it: &Step| it.old.is_on_flink || it.new.is_on_flink;
+        let has_flink = |it: &Step| it.old.is_on_flink() || it.new.is_on_flink();
         if all.origins(outside).iter().any(is_paused) || steps.iter().any(has_flink) {
             return Ok(Vec::new());
         }
@@ -147,7 +147,7 @@ fn extension(new: &Defined, is_unwritten: bool, all: &Catalog) -> Option<Vec<Ste
     };
     let steps = plan(&new.name, std::slice::from_ref(new), all, Some(readers)).ok()?;
     let misses_values = |it: &Step| {
-        !are_null && it.old.kind == ObjectKind::Sink && it.old.reads.contains(&new.name)
+        !are_null && it.old.kind() == ObjectKind::Sink && it.old.reads.contains(&new.name)
     };
     steps
         .iter()

@@ -42,10 +42,10 @@ impl Session {
         shown.check_readable(&name.text)?;
         let old = match shown.get(&name.text) {
             // PostgreSQL takes ALTER TABLE for views too.
-            Some(old) if old.kind == kind || kind == ObjectKind::Table => old,
+            Some(old) if old.kind() == kind || kind == ObjectKind::Table => old,
             Some(old) => {
                 return Err(
-                    SqlError::new(format!("{} is a {}", name.text, old.kind)).at(name.place)
+                    SqlError::new(format!("{} is a {}", name.text, old.kind())).at(name.place)
                 );
             }
             None if if_exists => {
@@ -192,17 +192,16 @@ fn renamed(
         .into());
     }
     all.check_settled([name, to].into_iter())?;
-    let new = match old.kind {
-        _ if old.is_on_flink => return Err(SqlError::new("a view on Flink can't be renamed")),
+    let new = match old.kind() {
+        _ if old.is_on_flink() => return Err(SqlError::new("a view on Flink can't be renamed")),
         ObjectKind::Sink | ObjectKind::Insert => {
-            let error = SqlError::new(format!("a {} can't be renamed", old.kind));
+            let error = SqlError::new(format!("a {} can't be renamed", old.kind()));
             return Err(error.hint("its target knows it by its name"));
         }
         ObjectKind::View => moved((name, old), to, all)?,
         _ => Definition {
             statement: with_name(&old.statement, to, old.schema.as_ref().map(|it| &*it.topic))?,
-            is_inferred: false,
-            ..old.clone()
+            ..old.clone().declared()
         },
     };
     check_free(to, &new, all)?;
@@ -217,12 +216,12 @@ fn renamed(
         let refuse = |cause: &str| {
             SqlError::new(format!("{reader} uses {name}, and {cause}")).hint(format!(
                 "first: DROP {} {}",
-                found.kind,
+                found.kind(),
                 identifier(reader)
             ))
         };
-        let is_expanded = (found.kind, old.kind) == (ObjectKind::View, ObjectKind::PlainView);
-        if !(found.kind == ObjectKind::PlainView || is_expanded) || found.next.is_some() {
+        let is_expanded = (found.kind(), old.kind()) == (ObjectKind::View, ObjectKind::PlainView);
+        if !(found.kind() == ObjectKind::PlainView || is_expanded) || found.next.is_some() {
             return Err(refuse("only a plain VIEW can follow this RENAME"));
         }
         let follow = |names: &[String]| {
@@ -232,13 +231,15 @@ fn renamed(
                     .map(|it| if it == name { to } else { it }.to_owned()),
             )
         };
-        let follower = Definition {
+        let mut follower = Definition {
             statement: with_input(&found.statement, (name, to), has_jobs)
                 .map_err(|it| refuse(&it.message))?,
             reads: follow(&found.reads),
-            views: follow(&found.views),
             ..found.clone()
         };
+        if let Some(expansion) = follower.expansion_mut() {
+            expansion.views = follow(&expansion.views);
+        }
         readers.push((reader.to_owned(), Some(follower)));
     }
     Ok((new, readers))
@@ -270,7 +271,7 @@ fn moved(
     }
     let (from, into) = (Built::of(name, old), Built::of(to, &new));
     let mut touched = vec![late_topic(name), late_topic(to)];
-    touched.retain(|_| old.has_late_topic);
+    touched.retain(|_| old.has_late_topic());
     touched.extend(
         (from.rows != into.rows)
             .then(|| [from.rows.clone(), into.rows.clone()])
@@ -309,7 +310,6 @@ fn moved(
         )
     };
     Ok(Definition {
-        waits_for: Some(to.to_owned()),
         next: Some(next.into()),
         ..new
     })

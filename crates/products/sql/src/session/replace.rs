@@ -60,7 +60,7 @@ impl Session {
         };
         shown.check_readable(&name.text)?;
         let statement = self.with_columns(name, &create.statement).await?;
-        let (is_same, inputs) = match (&statement, old.kind) {
+        let (is_same, inputs) = match (&statement, old.kind()) {
             (Statement::CreateWithoutColumns { .. }, _) => return Ok(None),
             (Statement::CreateTopic { schema, .. }, ObjectKind::Source | ObjectKind::Table) => {
                 (old.schema.as_ref() == Some(schema), Inputs::None)
@@ -75,7 +75,7 @@ impl Session {
                 return Err(error.hint(format!("first: DROP {kind} {}", identifier(&name.text))));
             }
         };
-        if is_same && !even_if_same && old.waits_for.is_none() && old.next.is_none() {
+        if is_same && !even_if_same && old.waits_for().is_none() && old.next.is_none() {
             return Ok(None);
         }
         check_owner(&self.rights, &name.text, (&all, &shown))?;
@@ -335,7 +335,7 @@ pub(super) fn late_column_warning(sink: &str, column: &str) -> String {
 }
 
 fn gained_column_warning(step: &Step) -> Option<String> {
-    let column = step.new.late_columns.get(step.old.late_columns.len())?;
+    let column = step.new.late_columns().get(step.old.late_columns().len())?;
     Some(late_column_warning(&step.name, column))
 }
 
@@ -417,7 +417,7 @@ pub(super) fn check_inputs_unchanged(
     steps: &[Step],
     (planned, catalog): (&Catalog, &Catalog),
 ) -> Result<(), SqlError> {
-    let others = steps.iter().filter(|it| it.old.is_inferred);
+    let others = steps.iter().filter(|it| it.old.is_inferred());
     let roots = Vec::from_iter([name].into_iter().chain(others.map(|it| &*it.name)));
     check_unchanged(&roots, steps, catalog)?;
     for root in roots {

@@ -170,7 +170,9 @@ async fn lacking<'a>(
 
 /// A view without a key, and its topic.
 fn stream_view<'a>(name: &str, catalog: &'a Catalog) -> Option<(&'a Definition, &'a str)> {
-    let view = catalog.get(name).filter(|it| it.kind == ObjectKind::View)?;
+    let view = catalog
+        .get(name)
+        .filter(|it| it.kind() == ObjectKind::View)?;
     Some((
         view,
         &view.schema.as_ref().filter(|it| !it.is_table())?.topic,
@@ -184,7 +186,7 @@ pub(super) async fn shortfall(
     catalog: &Catalog,
 ) -> Result<Option<String>, SqlError> {
     let Some((view, topic)) =
-        stream_view(name, catalog).filter(|(it, _)| !it.has_retention && it.next.is_none())
+        stream_view(name, catalog).filter(|(it, _)| !it.has_retention() && it.next.is_none())
     else {
         return Ok(None);
     };
@@ -246,7 +248,7 @@ pub(super) async fn note(
     let size = bytes
         .map(|it| format!(", up to {it} bytes"))
         .unwrap_or_default();
-    let option = if view.has_retention {
+    let option = if view.has_retention() {
         ""
     } else {
         "; the option retention sets another time"

@@ -36,16 +36,16 @@ impl Session {
         })?;
         // The user's catalog may show a view as a table.
         check_drop(&self.rights, &name.text, all.get(&name.text).unwrap_or(old))?;
-        let table = match old.is_inferred {
+        let table = match old.is_inferred() {
             true => self.captured(&name.text, &catalog).await?,
             false => None,
         };
         let Some(new) = table
             .as_ref()
-            .or(Some(old).filter(|it| it.kind == ObjectKind::View))
+            .or(Some(old).filter(|it| it.kind() == ObjectKind::View))
         else {
-            let error =
-                SqlError::new(format!("{} is a {}", name.text, old.kind)).of(ErrorClass::WrongKind);
+            let error = SqlError::new(format!("{} is a {}", name.text, old.kind()))
+                .of(ErrorClass::WrongKind);
             return Err(error
                 .hint("REBUILD takes a MATERIALIZED VIEW, or a table of a database's source")
                 .at(name.place));
@@ -87,7 +87,7 @@ impl Session {
             .ok_or_else(|| missing(name, &catalog))?;
         // The list of a source with a registered schema can have a key or a watermark, but no columns.
         let stored = parse(&old.statement).ok().and_then(|mut all| all.pop());
-        let is_declared = !old.is_inferred
+        let is_declared = !old.is_inferred()
             && stored.is_some_and(|it| matches!(it.statement, Statement::CreateTopic { .. }));
         let Some(text) = with_column(&old.statement, column).filter(|_| is_declared) else {
             let error = SqlError::new(format!("{} declares no columns", name.text))

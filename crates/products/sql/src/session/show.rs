@@ -140,16 +140,16 @@ impl Session {
         let catalog = self.catalog().await?;
         let row = |(name, found): (&str, &Definition)| {
             let topic = found.schema.as_ref().map(|schema| schema.topic.clone());
-            let topic = topic.or((found.kind == ObjectKind::PlainView).then(String::new));
-            let kind = found.kind.to_string().to_lowercase();
+            let topic = topic.or((found.kind() == ObjectKind::PlainView).then(String::new));
+            let kind = found.kind().to_string().to_lowercase();
             Some(texts([name, &kind, &topic?]))
         };
         let mut all = catalog.in_order();
-        all.retain(|(_, found)| only.is_none_or(|kind| kind == found.kind));
+        all.retain(|(_, found)| only.is_none_or(|kind| kind == found.kind()));
         let mut rows = Vec::from_iter(all.into_iter().filter_map(row));
         for (source, _) in catalog
             .connectors()
-            .filter(|it| it.1.kind == ObjectKind::Source)
+            .filter(|it| it.1.kind() == ObjectKind::Source)
         {
             if only.is_none_or(|it| it == ObjectKind::Source) && is_admin(&self.rights) {
                 rows.push(texts([source, "source", ""]));
@@ -251,7 +251,7 @@ impl Session {
     async fn next_versions(&mut self, catalog: &Catalog) -> Result<Vec<JobListing>, SqlError> {
         let (mut reports, all) = (self.reports().await?, catalog.clone().with_next_jobs());
         let listings = all.jobs().into_iter().filter_map(|(name, job)| {
-            let role = job.role.as_ref()?;
+            let role = job.role()?;
             let mut report = reports.remove(name).filter(|it| it.run == job.run());
             match role {
                 Role::Builds(view) => {
@@ -266,7 +266,7 @@ impl Session {
             }
             Some(JobListing {
                 name: name.to_owned(),
-                kind: job.kind,
+                kind: job.kind(),
                 dead_letters: String::new(),
                 late: String::new(),
                 report,
@@ -314,7 +314,7 @@ impl Session {
             .added_to(catalog);
         if catalog
             .get(&name.text)
-            .is_some_and(|found| found.kind == ObjectKind::PlainView)
+            .is_some_and(|found| found.kind() == ObjectKind::PlainView)
         {
             return Ok(described(&*self.columns(&name.text).await?));
         }

@@ -115,7 +115,10 @@ impl Session {
         }
         let (reports, mut stalled) = (self.reports_of(&names).await?, BTreeSet::new());
         for name in names {
-            let Some(view) = catalog.get(&name).filter(|it| it.kind == ObjectKind::View) else {
+            let Some(view) = catalog
+                .get(&name)
+                .filter(|it| it.kind() == ObjectKind::View)
+            else {
                 continue;
             };
             let report = reports.get(&name).filter(|it| it.run == view.run());
@@ -135,7 +138,7 @@ impl Session {
 fn view_of<'a>(catalog: &'a Catalog, topic: &str) -> Option<(&'a str, &'a Definition)> {
     catalog
         .over(topic)
-        .find(|(_, it)| it.kind == ObjectKind::View)
+        .find(|(_, it)| it.kind() == ObjectKind::View)
 }
 
 /// True if inexact rows of this topic may never have been right, and no other warning says so. A pause has a warning of its own, and a
@@ -158,17 +161,16 @@ fn roles(
     let scopes = grouped.map(|(_, it)| it.scope()).collect::<BTreeSet<_>>();
     let role = |topic: &str| match view_of(catalog, topic) {
         None => WriterRole::Input,
-        Some((_, view)) if view.is_on_flink => WriterRole::Flink,
+        Some((_, view)) if view.is_on_flink() => WriterRole::Flink,
         Some((name, view)) => WriterRole::View {
             origins: match topics.len() > 1 && scopes.len() == 1 {
                 true => origins(catalog, view),
                 false => BTreeSet::new(),
             },
             is_stalled: !catalog.origins([name.to_owned()]).is_disjoint(stalled),
-            needs_point: view.is_switched
+            needs_point: view.view().is_some_and(|it| it.is_switched)
                 && topics.len() > 1
-                && scopes.len() == 1
-                && catalog.has_groups(),
+                && scopes.len() == 1,
         },
     };
     (topics.iter().map(|it| (Str::from(*it), role(it)))).collect()

@@ -40,7 +40,7 @@ impl Session {
         for input in &view.reads {
             if let Some(rows) = catalog
                 .get(input)
-                .filter(|it| it.is_inferred)
+                .filter(|it| it.is_inferred())
                 .and_then(|it| it.schema.as_ref())
             {
                 // The view exists already, and its job reports an input that fails.

@@ -38,7 +38,10 @@ impl Session {
                 .collect::<Vec<_>>();
             let lost = self.lost_rows(&catalog, &reads).await?;
             self.warnings.extend(lost);
-            if catalog.get(&name.text).is_some_and(|it| it.stores_sources) {
+            if catalog
+                .get(&name.text)
+                .is_some_and(|it| it.stores_sources())
+            {
                 self.warnings.push(format!(
                     "{} stores every row of its sources, so its state grows with them; for an endless stream, declare a WATERMARK and set state.ttl",
                     name.text
@@ -115,7 +118,9 @@ impl Session {
         loop {
             let catalog = self.catalog().await?;
             let run = catalog.get(name).map(Definition::run);
-            let file = catalog.get(name).and_then(|found| found.file.clone());
+            let file = catalog
+                .get(name)
+                .and_then(|found| found.file().map(std::path::Path::to_owned));
             let found = self.reports().await?.remove(name);
             let cluster = self.connected().await?.cluster.clone();
             let group = cluster.describe_group(WORKERS).await?;
@@ -127,7 +132,7 @@ impl Session {
                     && workers.any(|worker| worker.client_id == report.worker_id)
             };
             // Flink plans for seconds before it refuses a query.
-            let max_wait = if catalog.get(name).is_some_and(|it| it.is_on_flink) {
+            let max_wait = if catalog.get(name).is_some_and(|it| it.is_on_flink()) {
                 FLINK_WAIT
             } else {
                 START

@@ -11,7 +11,7 @@ use super::Session;
 use super::drop::check_dropped;
 use super::hiding::check_new_name;
 use super::undeclared::{Inferred, Inputs};
-use crate::catalog::definitions::{Catalog, Change, Definition, Definitions};
+use crate::catalog::definitions::{Catalog, Change, Definition, Definitions, Unfinished};
 use crate::catalog::permission::{PermissionError, check_drop, check_new, visible};
 use crate::define::{Draft, Query, check_dead_letters};
 
@@ -78,7 +78,7 @@ impl Session {
             if let Some(query) = query
                 && let Some(query) = self.prepare(&cluster, query, all).await?
             {
-                definition.waits_for = Some(name.text.clone());
+                definition.unfinished = Some(Unfinished::Create(name.text.clone()));
                 leftover = Some((definition.number, query));
             }
             changes.push((name.text.clone(), Some(definition)));
@@ -190,8 +190,8 @@ fn exists(
         Some(old) if same(old) => Ok(true),
         Some(old) => {
             let message = format!("\"{}\" exists with another definition", name.text);
-            let mut hint = format!("DROP {} {} first", old.kind, name.text);
-            if !matches!(old.kind, ObjectKind::Sink | ObjectKind::Insert) {
+            let mut hint = format!("DROP {} {} first", old.kind(), name.text);
+            if !matches!(old.kind(), ObjectKind::Sink | ObjectKind::Insert) {
                 hint += ", or write CREATE OR REPLACE";
             }
             Err(SqlError::new(message)

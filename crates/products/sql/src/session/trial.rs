@@ -7,12 +7,12 @@ use std::time::Instant;
 
 use mainstem_exec::topics::create_topic;
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{ObjectKind, relations};
+use mainstem_syntax::statement::relations;
 
 use super::declared::unplaced;
 use super::{GLANCE, Session};
 use crate::catalog::definitions::trial::{FlinkTrial, TrialNames};
-use crate::catalog::definitions::{Catalog, Change, Definition};
+use crate::catalog::definitions::{Catalog, Change, Definition, Details};
 use crate::catalog::permission::{PermissionError, require_admin};
 use crate::jobs::report::JobReport;
 use crate::jobs::view::View;
@@ -46,7 +46,7 @@ impl Session {
         }
         let catalog = connected.definitions.catalog().await?;
         match catalog.get(&names.job) {
-            Some(found) if found.trial.is_none() => {}
+            Some(found) if found.trial().is_none() => {}
             Some(_) => self.remove(&unplaced(&names.job)).await?,
             None => self.remove_state(&unplaced(&names.job)).await?,
         }
@@ -74,13 +74,12 @@ impl Session {
                 return Err(SqlError::from(PermissionError::Taken { name: job.clone() })
                     .hint("a trial on Flink needs that name for a job, so RENAME what has it"));
             }
-            // Without a statement of its own, it fails on a worker that doesn't know trials.
             let definition = Definition {
                 number: catalog.next_number(),
                 dead_letters: names.dead_letters.clone(),
-                is_on_flink: true,
-                trial: Some(trial.clone().into()),
-                ..Definition::new(ObjectKind::View)
+                ..Definition::new(Details::Trial {
+                    trial: trial.clone().into(),
+                })
             };
             Ok(vec![(job.clone(), Some(definition))])
         };
@@ -115,7 +114,7 @@ pub(super) fn trial_of(definition: &Definition, view: &View) -> Option<FlinkTria
         let rows = view.topics.get(&name.text)?.clone();
         Some((name.text, rows))
     });
-    definition.is_on_flink.then(|| FlinkTrial {
+    definition.is_on_flink().then(|| FlinkTrial {
         view: view.name.clone(),
         definition: definition.clone(),
         inputs: inputs.collect(),

@@ -25,7 +25,7 @@ impl Session {
     ) -> Result<StatementResult, SqlError> {
         let all = self.connected().await?.definitions.catalog().await?;
         let (shown, text) = (visible(&self.rights, all.clone()), &name.text);
-        let declared = shown.get(text).filter(|it| !it.is_inferred);
+        let declared = shown.get(text).filter(|it| !it.is_inferred());
         if declared.is_none() && self.readable_topics().await?.contains(text) {
             let error = SqlError::new(format!(
                 "{text} is an undeclared topic, which has no columns without its records"
@@ -72,10 +72,10 @@ fn check_unread(
 ) -> Result<(), SqlError> {
     let keeps_rows = |user: &&str| {
         all.get(user).is_some_and(|it| {
-            it.kind == ObjectKind::Table
+            it.kind() == ObjectKind::Table
                 || (it.is_job()
                     && it
-                        .writes
+                        .writes()
                         .as_deref()
                         .is_none_or(|target| all.topic_of(target) != Some(topic)))
         })

@@ -13,7 +13,7 @@ use mainstem_rows::scalar::Number;
 use mainstem_rows::schema::{Column, ColumnType, Format, TopicSchema, identifier, named, quoted};
 use mainstem_syntax::error::{ErrorClass, SqlError};
 use mainstem_syntax::statement::{
-    Name, ObjectKind, Parsed, Statement, generated, kind_of, missing_columns, normal, relations,
+    Name, ObjectKind, Parsed, Statement, generated, missing_columns, normal, relations,
 };
 use mainstem_syntax::walk;
 use mainstem_views::decode::RowDecoder;
@@ -21,7 +21,7 @@ use mainstem_views::registry::derive;
 
 use super::sample::Sample;
 use super::{Session, retention};
-use crate::catalog::definitions::{Catalog, Definition};
+use crate::catalog::definitions::{Catalog, Definition, TopicDetails};
 use crate::catalog::permission::allows_topic;
 use crate::jobs::report::JobReport;
 
@@ -85,11 +85,11 @@ impl Session {
         mut query: Box<ast::Query>,
         mut catalog: Catalog,
     ) -> Result<Resolved, SqlError> {
-        let views = catalog.expand(&mut query)?.views;
+        let views = catalog.expand(&mut query)?.expansion.views;
         let mut inferred = self.infer(Inputs::Query(&query), &catalog).await?;
         // The columns that were stored for somebody's view must not hide newer records from a query.
         for name in relations(&query) {
-            if let Some(stored) = catalog.get(&name.text).filter(|it| it.is_inferred) {
+            if let Some(stored) = catalog.get(&name.text).filter(|it| it.is_inferred()) {
                 let outdated = stored.missing_columns(&name.text);
                 let rest = catalog.without(|other| other == name.text);
                 let only = self.infer_names(vec![name], Inputs::Query(&query), &rest);
@@ -121,10 +121,11 @@ impl Session {
         let mut topics = self.readable_topics().await?;
         topics.retain(|topic| catalog.get(topic).is_none());
         let mut declared = catalog.in_order();
-        declared.retain(|(_, found)| found.schema.is_some() || found.kind == ObjectKind::PlainView);
+        declared
+            .retain(|(_, found)| found.schema.is_some() || found.kind() == ObjectKind::PlainView);
         let declared = declared
             .into_iter()
-            .map(|(name, found)| (name.to_owned(), Some(found.kind)));
+            .map(|(name, found)| (name.to_owned(), Some(found.kind())));
         Ok(declared
             .chain(topics.into_iter().map(|topic| (topic, None)))
             .collect())
@@ -264,13 +265,15 @@ impl Session {
                 .await;
             let _ = decoder.push(newest);
         }
-        let source = Definition {
-            text_numbers: decoder.decimals_as_text(),
-            statement: parsed.text,
-            schema: Some(rows.clone()),
+        let details = TopicDetails {
             is_inferred: true,
             left_out: proposed.left_out,
-            ..Definition::new(kind_of(&rows))
+            text_numbers: decoder.decimals_as_text(),
+            ..TopicDetails::default()
+        };
+        let source = Definition {
+            statement: parsed.text,
+            ..Definition::of_topic(rows.clone(), details)
         };
         Ok((source, rows))
     }
@@ -339,7 +342,7 @@ impl Session {
 /// The warning for a job with dead letters, if nobody has chosen the columns of its input.
 pub(super) fn left_out(name: &str, catalog: &Catalog, report: &JobReport) -> Option<String> {
     let job = catalog.get(name)?;
-    let is_inferred = |input: &&String| catalog.get(input).is_some_and(|it| it.is_inferred);
+    let is_inferred = |input: &&String| catalog.get(input).is_some_and(|it| it.is_inferred());
     let causes = Vec::from_iter(report.dead_letters.keys().map(String::as_str));
     let has_column = |input: &&String| {
         let schema = catalog.get(input).and_then(|it| it.schema.as_ref());
@@ -381,7 +384,7 @@ pub(super) fn with_later_columns(
 ) -> SqlError {
     let is_stored = |it: &Name| {
         let mut all = catalog.in_order().into_iter();
-        catalog.get(&it.text).is_some_and(|it| it.is_inferred)
+        catalog.get(&it.text).is_some_and(|it| it.is_inferred())
             && all.any(|(_, user)| user.uses().any(|used| *used == it.text))
     };
     let input = relations(query).into_iter().find(is_stored);

@@ -119,7 +119,7 @@ async fn plan(
     all: &Catalog,
 ) -> Result<Vec<Step>, SqlError> {
     let source = &rows.topic;
-    if !old.is_inferred {
+    if !old.is_inferred() {
         return Err(SqlError::new(format!("{source} is declared now")));
     }
     let (statement, text) = statement_for(old, rows);
@@ -128,7 +128,7 @@ async fn plan(
     let replaced = replaced_inputs(cluster).await?;
     for step @ Step { name, .. } in &steps {
         let refuse = |cause: String| Err(SqlError::new(cause));
-        if step.old.is_on_flink {
+        if step.old.is_on_flink() {
             return refuse("a view on Flink reads it".to_owned());
         }
         if let Some(cause) = step.old.hold() {

@@ -23,7 +23,7 @@ impl<L: JobLog> Driver<'_, L> {
             let joining = board.joining.values();
             let joining = joining.flat_map(|it| it.inputs.keys().chain(&it.output));
             let names = board.schedule.inputs().chain(board.schedule.written());
-            Vec::from_iter(names.chain(joining).cloned().collect())
+            Vec::from_iter(names.chain(joining).cloned().collect::<BTreeSet<_>>())
         };
         let found = self.log.find_all(&names).await?;
         let group = self.group;

@@ -117,7 +117,7 @@ mod tests {
         let values = moved.values().map(|it| String::from_utf8_lossy(it));
         assert!(values.eq([
             "7\nv 0 9 0 100 false\n",
-            "1 100 0\nB other 0 5 1\nC v 0 70\n"
+            "3 100 0 -\nB other 0 5 1\nC v 0 70\n"
         ]));
     }
 }

@@ -18,7 +18,7 @@ impl StateStore {
         let bytes = self.state.memory() + self.runtime.memory();
         let is_small = bytes <= SNAPSHOT_BYTES_MAX && !self.state.committed.is_on_disk();
         if !is_small
-            || self.progress.group().is_none()
+            || self.progress.group.is_none()
             || self.offsets < SNAPSHOT_OFFSETS + bytes as u64 / 8
         {
             return Ok(());
@@ -49,7 +49,7 @@ pub(super) async fn find(log: &mut impl JobLog, topic: &LogTopic) -> Result<i64,
     if range.end.abs_diff(range.start) < SNAPSHOT_OFFSETS {
         return Ok(range.start);
     }
-    let topics = [(topic.name.clone(), topic.clone())].collect::<BTreeMap<_, _>>();
+    let topics = BTreeMap::from([(topic.name.clone(), topic.clone())]);
     log.assign(&topics, &[(place.clone(), range.end - STATE_TAIL)].into());
     let mut last = None;
     while log.positions()[&place] < range.end {

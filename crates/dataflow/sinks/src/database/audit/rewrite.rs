@@ -1,6 +1,6 @@
 //! The transaction of a repair. It reads its rows before and after it writes them, so that the caller can save them before the commit.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
 use mainstem_plugin::{Keys, SavedRows};
@@ -35,7 +35,7 @@ impl Audit {
         keys: &'a Keys,
     ) -> BoxFuture<'a, Result<SavedRows, SinkError>> {
         Box::pin(async move {
-            for name in keys.iter().map(|(table, _)| table).collect() {
+            for name in keys.iter().map(|(table, _)| table).collect::<BTreeSet<_>>() {
                 let (audited, table) = (&self.tables[name], name.clone());
                 match (&audited.found[..], &audited.key[..]) {
                     ([], _) => return Err(SinkError::NoTable { table }),
@@ -155,7 +155,11 @@ impl Audit {
         &mut self,
         keys: &Keys,
     ) -> Result<(Vec<Table>, Vec<RowChange<'static>>), SinkError> {
-        let names = Vec::from_iter(keys.iter().map(|(table, _)| table.clone()).collect());
+        let names = Vec::from_iter(
+            keys.iter()
+                .map(|(table, _)| table.clone())
+                .collect::<BTreeSet<_>>(),
+        );
         let tables = names
             .iter()
             .map(|name| self.tables[name].key_table(self.driver.dialect(), name));

@@ -63,7 +63,10 @@ pub(super) async fn sweep(
         .map(|it| (it.manifest_path.clone(), it.clone()))
         .collect();
     let used = used_names(table, inventory, &current).await?;
-    let (folders, mut old) = (names::folders(metadata).collect(), BTreeSet::new());
+    let (folders, mut old) = (
+        names::folders(metadata).collect::<BTreeSet<_>>(),
+        BTreeSet::new(),
+    );
     let cutoff = now_ms - ORPHAN_AGE_MS;
     for folder in folders {
         let mut files = home.objects().list(folder);

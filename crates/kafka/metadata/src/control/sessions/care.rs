@@ -15,7 +15,8 @@ use crate::limits::{NODES_MIN, STRAINED_SESSIONS_MAX};
 impl BrokerSessions {
     pub(super) fn hear(&mut self, broker: i32, report: &NodeReport, now_ms: i64) {
         self.has_news |= self.evidence.take(broker, report);
-        self.diagnosis.take(broker, report, now_ms, self.evidence.now);
+        self.diagnosis
+            .take(broker, report, now_ms, self.evidence.now);
     }
 
     /// A node has joined. It opens its logs next, which may take minutes.
@@ -98,9 +99,7 @@ impl BrokerSessions {
         ailment: Option<UnhealthyReason>,
     ) -> Vec<MetadataRecord> {
         self.cause = DecisionCause::Health(broker, ailment);
-        let mut records = vec![
-            ailment_record(broker, ailment),
-        ];
+        let mut records = vec![ailment_record(broker, ailment)];
         if ailment.is_some() && image.ailment(broker).is_none() {
             self.scan.on_fault(broker);
             let mut candidates = self.candidates(image);

@@ -37,7 +37,7 @@ pub(super) struct Cluster {
     pub(super) dies_after: Option<usize>,
     /// For each partition, the replicas that have every committed record.
     complete: BTreeMap<(Uuid, usize), BTreeSet<i32>>,
-    /// What each broker reports, if it speaks version 1.
+    /// What a transcript has told a broker to report. The others report their logs as they are.
     pub(super) reports: BTreeMap<i32, NodeReport>,
     last_id: u128,
 }
@@ -212,7 +212,11 @@ impl Cluster {
             want_shut_down: wish == "stop",
             ..BrokerHeartbeatRequest::default()
         };
-        let report = self.reports.get(&id).cloned();
+        let report = self
+            .reports
+            .get(&id)
+            .cloned()
+            .unwrap_or_else(|| self.own_report(id));
         let (beat, connection) = (Heartbeat { request, report }, id.unsigned_abs().into());
         let decision = self.sessions.heartbeat(&self.image, &beat, connection, 0);
         self.commit(&decision.records);
@@ -222,6 +226,28 @@ impl Cluster {
             response if response.is_fenced => "fenced".into(),
             _ => String::new(),
         }
+    }
+
+    /// The logs of the partitions without a leader. A replica that lacks a committed record has a shorter one.
+    fn own_report(&self, id: i32) -> NodeReport {
+        let mut report = NodeReport::default();
+        for topic in self.image.topics() {
+            let all = topic.partitions.iter().enumerate();
+            for (index, state) in all.filter(|(_, it)| it.leader < 0 && it.replicas.contains(&id)) {
+                let is_complete = self.complete[&(topic.id, index)].contains(&id);
+                report.replicas.push(ReplicaReport {
+                    partition: (topic.id, i32::try_from(index).unwrap()),
+                    leader_epoch: state.leader_epoch,
+                    log: Some(LogEnd {
+                        log_start: 0,
+                        end: 1 + i64::from(is_complete),
+                        epochs: vec![(0, 0)],
+                        doubt: LossRisk::None,
+                    }),
+                });
+            }
+        }
+        report
     }
 
     fn tick(&mut self) {

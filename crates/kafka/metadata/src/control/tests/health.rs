@@ -81,16 +81,11 @@ fn an_election_waits_longer_for_further_logs_if_the_best_one_was_cut() {
 }
 
 #[test]
-fn a_log_that_was_cut_waits_for_a_starting_node_and_yields_to_one_that_reports_nothing() {
+fn a_log_that_was_cut_waits_for_a_starting_node() {
     check(&format!(
         "{CRASH}
         joins 3; report 1 restarted 2 0:0; up 1; report 2 cut 3 0:0; up 2; tick 500 -> -1@3 elr=23 last=3
         kill 3; tick 30                                                             -> 2@4 isr=2 elr=3"
-    ));
-    check(&format!(
-        "{CRASH}
-        report 1 restarted 0; up 1; report 2 cut 3 0:0; up 2; tick 500 -> -1@3 elr=23 last=3
-        restart 3 intact; up 3                                         -> 3@4 isr=3 elr=2"
     ));
 }
 
@@ -111,18 +106,6 @@ fn a_damaged_replica_leads_only_if_no_other_can() {
         isr 0 12; report 2 damaged; tick 500       -> 2@1 isr=12
         report 1 well; tick 30                     -> 1@2 isr=12",
     );
-}
-
-#[test]
-fn an_ailment_does_not_count_under_a_controller_that_would_never_clear_it() {
-    let mut cluster = Cluster::new("---");
-    for command in ["topic 123", "report 1 slow-disk", "tick 40"] {
-        cluster.run(command);
-    }
-    cluster.image.at.epoch += 1;
-    assert_eq!(cluster.image.ailment(1), None);
-    cluster.commit(&[cluster.image.adopt_ailments().unwrap()]);
-    assert_eq!(cluster.image.ailment(1), Some(UnhealthyReason::SlowDisk));
 }
 
 /// Node 1 led in epoch 1, and nobody copied its records. Node 2 then committed those of epoch 0.
@@ -295,7 +278,7 @@ fn a_broken_replica_leaves_in_a_new_epoch_unless_it_is_the_last() {
 }
 
 #[test]
-fn a_heartbeat_of_either_version_is_read_by_both() {
+fn a_heartbeat_is_read_with_and_without_its_report() {
     let mut cluster = Cluster::new("---");
     cluster.run("topic 123");
     for what in [
@@ -306,7 +289,7 @@ fn a_heartbeat_of_either_version_is_read_by_both() {
         "cut 20 0:0 3:15",
     ] {
         cluster.run(&format!("report 1 {what}"));
-        for report in [None, cluster.reports.get(&1).cloned()] {
+        for report in [NodeReport::default(), cluster.reports[&1].clone()] {
             let (mut beat, mut encoder) = (Heartbeat::default(), Encoder::new());
             (beat.request.broker_id, beat.report) = (7, report);
             beat.encode(&mut encoder, 1).unwrap();

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use mainstem_metadata::MetadataImage;
 use mainstem_metadata::control::{Heartbeat, HeartbeatResponse, NodeReport};
-use mainstem_metadata::health::UnhealthyReason;
 use mainstem_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use mainstem_protocol::{ErrorCode, Message};
 use tokio::sync::watch;

@@ -304,7 +304,10 @@ impl Base {
             return Ok(());
         }
         let (round, own) = (self.probe().await, self.front.dialer.card());
-        let cards = round.answers.iter().filter_map(|(_, card)| card.as_ref().ok());
+        let cards = round
+            .answers
+            .iter()
+            .filter_map(|(_, card)| card.as_ref().ok());
         let mut members = cards.filter(|card| card.cluster_id == own.cluster_id);
         let checked = members.try_for_each(|card| card.check_release(Some(image)));
         checked.map_err(|refusal| ClusterError::NotAdmitted(refusal.to_string()))

@@ -67,7 +67,7 @@ impl Dialer {
         let mut leader = self.leader.subscribe();
         // Each address has its own attempts, so a dead machine delays no other.
         let mut attempts = JoinSet::new();
-        let mut addresses = except.collect::<BTreeSet<_>>();
+        let mut addresses = BTreeSet::from_iter(except);
         loop {
             let (card, named) = (self.card(), leader.borrow_and_update().clone());
             for address in card.listed.into_iter().chain(card.voters).chain(named) {

@@ -67,10 +67,14 @@ pub(crate) struct Card {
 impl Card {
     /// Refuses a node whose release is too old for a rolling upgrade. The refusal is text, so that the old node can print it too.
     pub(crate) fn check_release(&self, image: Option<&MetadataImage>) -> Result<(), Refusal> {
-        let registered = image.zip(self.node_id).and_then(|(image, id)| image.broker(id));
+        let registered = image
+            .zip(self.node_id)
+            .and_then(|(image, id)| image.broker(id));
         let is_recent = match self.protocol {
             ..PREVIOUS_PROTOCOL => false,
-            PREVIOUS_PROTOCOL => registered.is_none_or(|it| is_recent_release(it.features.iter().map(|row| &*row.0))),
+            PREVIOUS_PROTOCOL => {
+                registered.is_none_or(|it| is_recent_release(it.features.iter().map(|row| &*row.0)))
+            }
             _ => true,
         };
         if is_recent {

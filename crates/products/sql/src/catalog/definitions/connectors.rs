@@ -1,9 +1,9 @@
-//! Finds the definitions that Connect runs. See [`Aside::Connector`].
+//! Finds the definitions that Connect runs. See [`Details::Connector`].
 
 use mainstem_access::own_names::PREFIX;
 use mainstem_syntax::statement::ObjectKind;
 
-use super::{Aside, Catalog, Definition};
+use super::{Catalog, Definition, Details};
 
 /// The topic in which the source of a database describes its tables.
 pub(crate) fn tables_topic(source: &str) -> String {
@@ -12,11 +12,17 @@ pub(crate) fn tables_topic(source: &str) -> String {
 
 impl Definition {
     pub(crate) fn is_connector(&self) -> bool {
-        matches!(self.aside, Some(Aside::Connector { .. }))
+        matches!(self.details, Details::Connector { .. })
     }
 
     pub(crate) fn is_dropped_connector(&self) -> bool {
-        self.aside == Some(Aside::Connector { is_dropped: true })
+        matches!(
+            self.details,
+            Details::Connector {
+                is_dropped: true,
+                ..
+            }
+        )
     }
 }
 
@@ -32,7 +38,7 @@ impl Catalog {
     /// True for the source of a database.
     pub(crate) fn is_database(&self, name: &str) -> bool {
         self.connector(name)
-            .is_some_and(|it| it.kind == ObjectKind::Source)
+            .is_some_and(|it| it.kind() == ObjectKind::Source)
     }
 
     /// The source of a database whose table this name would be.

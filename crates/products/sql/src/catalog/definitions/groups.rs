@@ -70,13 +70,15 @@ impl<'a> Member<'a> {
 
 impl Definition {
     pub(crate) fn scope(&self) -> Scope<'_> {
-        (self.owner.as_deref(), self.commit_group.as_deref())
+        (
+            self.owner.as_deref(),
+            self.view().and_then(|it| it.commit_group.as_deref()),
+        )
     }
 
     /// True for a view that runs in a group.
     pub(crate) fn is_grouped(&self) -> bool {
-        let is_special = self.role.is_some() || self.trial.is_some() || self.unreadable.is_some();
-        self.kind == ObjectKind::View && !self.is_on_flink && !is_special
+        self.view().is_some_and(|it| !it.is_on_flink)
     }
 }
 
@@ -87,12 +89,8 @@ pub(crate) type Scope<'a> = (Option<&'a str>, Option<&'a str>);
 type Used<'a> = (Scope<'a>, &'a str);
 
 impl Catalog {
-    /// There are no groups before the cluster's upgrade is final.
     pub(crate) fn grouping(&self) -> Grouping {
         let mut grouping = Grouping::default();
-        if !self.has_groups() {
-            return grouping;
-        }
         let mut ages = BTreeMap::new();
         for (_, definition) in self.in_order() {
             if let Some(rows) = &definition.schema {
@@ -134,7 +132,7 @@ impl Catalog {
             .filter_map(|name| Some((name, self.get(name).filter(|it| it.is_job())?)));
         let mut causes = self.mixtures(reads, scope);
         for (name, job) in jobs {
-            match job.is_on_flink {
+            match job.is_on_flink() {
                 true => drop(causes.insert(format!("{name} runs on Flink"))),
                 false => causes.extend(self.mixtures(&job.reads, job.scope())),
             }
@@ -148,15 +146,12 @@ impl Catalog {
         let cause = |name: String| {
             let job = self
                 .get(&name)
-                .filter(|it| it.is_job() && !it.is_on_flink)?;
+                .filter(|it| it.is_job() && !it.is_on_flink())?;
             Some(match job.scope() {
-                _ if job.kind == ObjectKind::Insert => {
+                _ if job.kind() == ObjectKind::Insert => {
                     format!("{name} is an INSERT, which commits alone")
                 }
                 _ if job.is_paused => format!("{name} is paused"),
-                _ if !self.has_groups() => {
-                    "views commit alone until: mainstem cluster upgrade".to_owned()
-                }
                 (owner, _) if owner != scope.0 => format!("{name} has another owner"),
                 (_, group) if group != scope.1 => format!("{name} has another commit.group"),
                 _ => return None,
@@ -187,13 +182,11 @@ mod tests {
     use mainstem_rows::schema::TopicSchema;
 
     use super::*;
+    use crate::catalog::definitions::{Details, TopicDetails, ViewDetails};
 
     /// Each line has a name, a kind or an owner, and the inputs.
     fn catalog(lines: &str) -> Catalog {
-        let mut catalog = Catalog {
-            has_groups: true,
-            ..Catalog::default()
-        };
+        let mut catalog = Catalog::default();
         for line in lines.split(';') {
             let words = Vec::from_iter(line.split_whitespace().map(str::to_owned));
             let definition = Definition {
@@ -203,12 +196,13 @@ mod tests {
                 }),
                 reads: words[2..].to_vec(),
                 owner: Some(words[1].clone()).filter(|it| it.starts_with("User")),
-                commit_group: Some(words[1].clone()).filter(|it| it == "heavy"),
-                is_on_flink: words[1] == "flink",
-                ..Definition::new(if words[1] == "source" {
-                    ObjectKind::Source
-                } else {
-                    ObjectKind::View
+                ..Definition::new(match &*words[1] {
+                    "source" => Details::Source(TopicDetails::default()),
+                    other => Details::View(ViewDetails {
+                        commit_group: (other == "heavy").then(|| other.to_owned()),
+                        is_on_flink: other == "flink",
+                        ..ViewDetails::default()
+                    }),
                 })
             };
             catalog.push(words[0].clone(), definition);

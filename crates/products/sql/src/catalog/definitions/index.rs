@@ -36,7 +36,7 @@ impl Index {
             Arc::make_mut(&mut self.topics).insert(name.to_owned(), rows.clone());
             add(&mut self.over, &rows.topic, name);
         }
-        if let Some(target) = &definition.writes {
+        if let Some(target) = definition.writes() {
             add(&mut self.inserts, target, name);
         }
     }
@@ -44,7 +44,7 @@ impl Index {
 
 impl Sinks {
     fn add(&mut self, name: &str, definition: &Definition, catalog: &Catalog) {
-        if definition.kind == super::ObjectKind::Sink
+        if definition.sink().is_some()
             && let Some(table) = (self.table_of)(definition, catalog)
         {
             add(&mut self.names, &table, name);
@@ -108,7 +108,7 @@ impl Catalog {
             if !found.insert(name.clone()) {
                 continue;
             }
-            let own = self.get(&name).filter(|own| own.writes.is_none());
+            let own = self.get(&name).filter(|own| own.writes().is_none());
             left.extend(own.iter().flat_map(|own| &own.reads).cloned());
             for (insert, definition) in self.inserts_into(&name) {
                 left.push(insert.to_owned());

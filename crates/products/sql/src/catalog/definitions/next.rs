@@ -11,10 +11,9 @@ use mainstem_client::Renewal;
 use mainstem_exec::handover::HandoverSide;
 use mainstem_jobs::Job;
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::ObjectKind;
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, Change, Definition, OWN_RESTART};
+use super::{Catalog, Change, Definition, Details, OWN_RESTART};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Next {
@@ -50,9 +49,6 @@ pub(crate) struct Next {
     /// True while a cancellation waits for Flink to stop a next version.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_cancelled: bool,
-    /// The `waits_for` that an interrupted statement of release 0.4 or earlier has left. The old job may have no state, so it stays held.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) held_for: Option<String>,
     /// True if the next version must not reject a record that the old one has processed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) must_process_all: bool,
@@ -141,7 +137,7 @@ impl Built {
         HandoverSide {
             job,
             rows: (&self.rows).into(),
-            has_late_topic: view.has_late_topic,
+            has_late_topic: view.has_late_topic(),
         }
     }
 }
@@ -163,12 +159,16 @@ impl Next {
             starts_anew: false,
             keeps_state: false,
             is_cancelled: false,
-            held_for: None,
             must_process_all: false,
             must_read_all: false,
             shortfall: None,
             displaces: None,
         }
+    }
+
+    /// True while the old job must not run.
+    pub(super) fn holds_old_job(&self) -> bool {
+        self.phase >= Phase::Draining || self.keeps_state
     }
 
     /// Why the switch goes no further.
@@ -195,17 +195,17 @@ impl Definition {
             ends_together: false,
             ..*next
         });
-        let held = next
-            .as_ref()
-            .filter(|it| it.phase >= Phase::Draining || it.keeps_state);
-        let earlier = self.next.as_ref().and_then(|it| it.held_for.clone());
-        let waits_for = held.map(|it| it.root.0.clone()).or(earlier);
-        Self {
-            restarts: self.restarts + OWN_RESTART * u64::from(waits_for != self.waits_for),
-            waits_for,
+        self.with_next(next)
+    }
+
+    /// This definition with another next version. Its job starts again if that holds or releases it.
+    pub(crate) fn with_next(&self, next: Option<Next>) -> Self {
+        let mut new = Self {
             next: next.map(Box::new),
             ..self.clone()
-        }
+        };
+        new.restarts += OWN_RESTART * u64::from(new.waits_for() != self.waits_for());
+        new
     }
 }
 
@@ -222,7 +222,7 @@ impl Catalog {
     /// The changes that end a replacement with the new versions.
     pub(crate) fn switched(&self, root: &str) -> Vec<Change> {
         let steps = self.replaced(root).into_iter().map(|(name, old, next)| {
-            let new = Definition {
+            let mut new = Definition {
                 // Somebody may have changed these since.
                 is_paused: if name == root {
                     next.definition.is_paused
@@ -230,9 +230,11 @@ impl Catalog {
                     old.is_paused
                 },
                 is_held: old.is_held && next.definition.reaches_outside(),
-                home: old.home.clone(),
                 ..next.definition.clone()
             };
+            if let Some(sink) = new.sink_mut() {
+                sink.home = old.home().cloned();
+            }
             (name.to_owned(), Some(new))
         });
         steps.collect()
@@ -254,25 +256,26 @@ impl Catalog {
                 continue;
             };
             let (new, (root, number)) = (&next.definition, next.root.clone());
-            let job = |role, number| Definition {
+            let job = |role, number, is_on_flink| Definition {
                 number,
                 owner: new.owner.clone().or(next.author.clone()),
-                role: Some(role),
-                ..Definition::new(ObjectKind::View)
+                ..Definition::new(Details::Replacement { role, is_on_flink })
             };
-            jobs.push((switch_job(&root), job(Role::Switches(root, number), number)));
+            jobs.push((
+                switch_job(&root),
+                job(Role::Switches(root, number), number, false),
+            ));
             // A job on Flink ends only if its supervisor stays, and is paused.
             let is_needed = match next.phase {
                 Phase::Preparing | Phase::Switching => false,
-                Phase::Building | Phase::Draining => !next.is_drained || new.is_on_flink,
+                Phase::Building | Phase::Draining => !next.is_drained || new.is_on_flink(),
             };
             if let Some(built) = next.built.as_ref().filter(|_| is_needed) {
                 let job = Definition {
                     restarts: new.restarts,
-                    is_on_flink: new.is_on_flink,
                     is_paused: next.is_drained || next.is_cancelled,
-                    is_held: new.is_on_flink && old.is_held,
-                    ..job(Role::Builds(name.clone()), new.number)
+                    is_held: new.is_on_flink() && old.is_held,
+                    ..job(Role::Builds(name.clone()), new.number, new.is_on_flink())
                 };
                 jobs.push((built.job.clone(), job));
             }
@@ -321,10 +324,11 @@ pub(crate) fn switch_job(root: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::catalog::definitions::{Unfinished, ViewDetails};
 
     #[test]
     fn a_cancelled_replacement_is_no_restart_by_the_user() {
-        let mut old = Definition::new(ObjectKind::View);
+        let mut old = Definition::new(Details::View(ViewDetails::default()));
         old.restarts = 3;
         old.next = Some(Next::new(("v".to_owned(), 1), old.clone(), 0).into());
         let held = old.in_phase(Some(Phase::Draining), 0);
@@ -336,10 +340,9 @@ mod tests {
 
     #[test]
     fn a_job_that_an_earlier_release_has_cleared_stays_held() {
-        let mut old = Definition::new(ObjectKind::View);
-        let mut next = Next::new(("v".to_owned(), 1), old.clone(), 0);
-        next.held_for = Some("v".to_owned());
-        (old.waits_for, old.next) = (next.held_for.clone(), Some(next.into()));
+        let mut old = Definition::new(Details::View(ViewDetails::default()));
+        old.next = Some(Next::new(("v".to_owned(), 1), old.clone(), 0).into());
+        old.unfinished = Some(Unfinished::Replace("v".to_owned()));
         for phase in [Some(Phase::Building), None] {
             assert!(old.in_phase(phase, 0).hold().is_some());
         }

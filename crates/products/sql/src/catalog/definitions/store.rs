@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use mainstem_client::{Cluster, LogTable, TableError};
+use mainstem_jobs::upgrade::{self, UpgradeBlocker};
 use mainstem_stdx::Backoff;
 use mainstem_syntax::error::{SqlError, Unavailable};
 
-use super::{Catalog, Change, DEFINITIONS, Definition, VERSION, level, unreadable};
+use super::{Catalog, Change, DEFINITIONS, format, migration, unreadable};
 
 const ONLY_ADMINS: &str = "only admins may read the definitions; others log in and let the node run their SQL: mainstem sql --console-url URL";
 
@@ -74,15 +75,33 @@ impl Definitions {
         self.write(decide, false).await
     }
 
-    /// See [`level`].
-    pub(super) async fn store_level(&mut self) -> Result<(), SqlError> {
-        self.write(async |_| Ok(Vec::new()), true).await
+    /// Migrates the definitions of an earlier release, unless a node or a worker still runs it. Returns that obstacle.
+    pub(crate) async fn migrate(&mut self) -> Result<Option<UpgradeBlocker>, SqlError> {
+        let catalog = self.catalog().await?;
+        if catalog.is_migrated() {
+            return Ok(None);
+        }
+        let blocker = upgrade::check(&self.cluster).await.err();
+        // Without the mark, workers of release 0.5 don't group their views, and would share out the jobs differently.
+        if blocker.is_none() || catalog.format.is_none() {
+            let migrates = blocker.is_none();
+            let decide = async |catalog: &Catalog| {
+                let is_due = migrates && !catalog.is_migrated();
+                Ok(if is_due {
+                    migration::migrated(catalog)
+                } else {
+                    Vec::new()
+                })
+            };
+            self.write(decide, migrates).await?;
+        }
+        Ok(blocker)
     }
 
     async fn write(
         &mut self,
         mut decide: impl AsyncFnMut(&Catalog) -> Result<Vec<Change>, SqlError>,
-        with_level: bool,
+        migrates: bool,
     ) -> Result<(), SqlError> {
         self.drop_if_failed();
         let table = match &mut self.table {
@@ -97,21 +116,33 @@ impl Definitions {
             let mut writer = table.claim(DEFINITIONS).await.map_err(failed)?;
             let catalog = Catalog::read(table);
             let changes = decide(&catalog).await?;
+            let is_first = catalog.format.is_none() && catalog.is_unused();
+            let is_current = catalog.is_migrated()
+                || migrates
+                || (is_first && Box::pin(starts_current(&self.cluster)).await);
+            let version = if is_current {
+                format::VERSION
+            } else {
+                format::PREVIOUS
+            };
             let mut values = Vec::new();
             for (name, new) in &changes {
                 catalog.check_readable(name)?;
                 let old = table.get(name.as_bytes());
-                let value = new.as_ref().map(|new| encode(name, old.as_deref(), new));
-                values.push(value.transpose()?);
+                let value = new
+                    .as_ref()
+                    .map(|new| format::encode(new, old.as_deref(), version));
+                values.push(
+                    value
+                        .transpose()
+                        .map_err(|cause| unreadable(name, &cause))?,
+                );
             }
             let names = changes.iter().map(|(name, _)| name.as_bytes());
             let mut entries: Vec<_> = names.zip(values.iter().map(Option::as_deref)).collect();
-            let is_first =
-                !catalog.has_groups() && catalog.is_unused() && values.iter().any(Option::is_some);
-            if with_level
-                || (is_first && Box::pin(level::suits_first_definition(&self.cluster)).await?)
-            {
-                entries.push((level::KEY, Some(level::VALUE)));
+            let mark = format::mark(version);
+            if catalog.format < Some(version.0) {
+                entries.push((format::MARK, Some(&mark)));
             }
             match writer.write(&entries).await {
                 Err(TableError::Fenced { .. }) => {
@@ -124,15 +155,13 @@ impl Definitions {
     }
 }
 
-fn encode(name: &str, old: Option<&[u8]>, new: &Definition) -> Result<Vec<u8>, SqlError> {
-    match old {
-        Some(old) => VERSION
-            .rewrite(old, new)
-            .map_err(|cause| unreadable(name, &cause)),
-        None => VERSION
-            .encode(new)
-            .map_err(|error| SqlError::new(error.to_string())),
-    }
+/// Whether the first definition of a cluster gets this release's format. Otherwise a worker migrates it later.
+async fn starts_current(cluster: &Cluster) -> bool {
+    // The creation of the topic makes all workers join.
+    matches!(
+        upgrade::check(cluster).await,
+        Ok(()) | Err(UpgradeBlocker::ChangingTeam)
+    )
 }
 
 fn failed(error: TableError) -> SqlError {

@@ -45,12 +45,15 @@ impl Switch {
         shortfall: Shortfall,
     ) -> Result<(), SqlError> {
         self.change(phase, |other, old| {
-            let mut new = old.clone();
-            if let Some(next) = &mut new.next {
-                next.shortfall = (other == name).then(|| shortfall.clone());
-                next.keeps_state = false;
-            }
-            new.in_phase(Some(phase), when::now_ms())
+            let next = old
+                .in_phase(Some(phase), when::now_ms())
+                .next
+                .map(|next| Next {
+                    shortfall: (other == name).then(|| shortfall.clone()),
+                    keeps_state: false,
+                    ..*next
+                });
+            old.with_next(next)
         })
         .await
     }
@@ -151,7 +154,7 @@ impl Switch {
                 renewals.entry(name.to_owned()).or_default(),
             );
             // One engine can't read the other's state, not even its tombstones.
-            if old.is_on_flink != next.definition.is_on_flink {
+            if old.is_on_flink() != next.definition.is_on_flink() {
                 let state = Job::new(name, &[]).state_topic();
                 own.extend(Renewal::plan(&self.cluster, &state, &[]).await?);
             }

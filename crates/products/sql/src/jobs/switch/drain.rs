@@ -28,7 +28,7 @@ impl Switch {
     ) -> Result<bool, SqlError> {
         for (name, old, _) in steps.iter().filter(|(_, old, _)| old.is_job()) {
             // The job in the state of a drill is production's.
-            if old.is_on_flink && !old.is_held {
+            if old.is_on_flink() && !old.is_held {
                 self.stop_on_flink(name, old.run()).await?;
             } else {
                 self.stop(name, Some(old.run())).await?;
@@ -36,8 +36,7 @@ impl Switch {
         }
         let can_end_together =
             |next: &Next| next.definition.is_grouped() && (next.ends_together || !next.is_drained);
-        if after.has_groups()
-            && views(steps).all(|(_, next, _)| can_end_together(next))
+        if views(steps).all(|(_, next, _)| can_end_together(next))
             && let Some(has_ended) = self.end_together(steps, after).await?
         {
             return Ok(has_ended);
@@ -114,7 +113,7 @@ impl Switch {
                 self.mark(|other, next| next.is_drained |= other == name)
                     .await?;
             }
-            if !next.definition.is_on_flink {
+            if !next.definition.is_on_flink() {
                 self.stop(&built.job, None).await?;
             } else if !self
                 .stop_on_flink(&built.job, next.definition.run())

@@ -12,7 +12,7 @@ use mainstem_syntax::error::SqlError;
 
 use super::{Step, Switch, views};
 use crate::catalog::definitions::next::{Built, Next, Phase, Shortfall};
-use crate::catalog::definitions::{Catalog, Change};
+use crate::catalog::definitions::{Catalog, Change, Definition};
 use crate::jobs::subject::Subject;
 use crate::jobs::{flink, traces};
 
@@ -98,7 +98,7 @@ impl Switch {
             return Ok(None);
         }
         fence_group_of(&cluster, job).await?;
-        if old.is_on_flink {
+        if old.is_on_flink() {
             flink::clean_up(&cluster, name, old.number).await?;
         }
         let rows = &handover.to.rows;
@@ -172,10 +172,15 @@ impl Switch {
             let mut changes = catalog.switched(&root.0);
             changes.retain(|_| !super::steps(catalog, root).is_empty());
             for (name, new) in &mut changes {
-                if let Some(view) = new.as_mut().filter(|_| views(steps).any(|it| it.0 == name)) {
+                if let Some(view) = new.as_mut().and_then(Definition::view_mut)
+                    && views(steps).any(|it| it.0 == name)
+                {
                     view.is_switched = true;
                 }
-                if let (Some(new), Some(id)) = (new, refilled.get(&**name)) {
+                if let (Some(new), Some(id)) = (
+                    new.as_mut().and_then(Definition::sink_mut),
+                    refilled.get(&**name),
+                ) {
                     (new.refills_from, new.is_rebuilt) = (Some(id.clone()), true);
                 }
             }
@@ -192,7 +197,7 @@ pub(crate) async fn discard(cluster: &Cluster, name: &str, next: &Next) -> Resul
     };
     let side = built.side(view);
     fence_job(cluster, &side.job).await?;
-    if view.is_on_flink {
+    if view.is_on_flink() {
         flink::clean_up(cluster, name, view.number).await?;
     }
     traces::delete_state(cluster, &built.job).await?;

@@ -1,6 +1,6 @@
 //! How the columns of a query meet those of the source or table that it inserts into.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use datafusion::sql::sqlparser::ast::{Query, SelectItem};
 use mainstem_rows::schema::{Column, Format, TopicSchema};
@@ -47,7 +47,7 @@ fn is_by_position(
         .as_select()
         .into_iter()
         .flat_map(|it| &it.projection);
-    let aliases = items
+    let aliases: BTreeSet<_> = items
         .filter_map(|item| match item {
             SelectItem::ExprWithAlias { alias, .. } => Some(alias.value.to_lowercase()),
             _ => None,

@@ -11,7 +11,7 @@ use crate::catalog::definitions::{Catalog, Change, Definition, Definitions};
 /// The home that this worker must store before it starts a job.
 pub(super) fn missing(site: &Site, job: &Definition) -> Option<Home> {
     check(site, job).ok()?;
-    site.home_of(job.file.as_deref().filter(|_| job.home.is_none())?)
+    site.home_of(job.file().filter(|_| job.home().is_none())?)
 }
 
 /// Fails if the files of a job are on another machine.
@@ -40,10 +40,8 @@ fn settle(site: &Site, name: &str, catalog: &Catalog) -> Option<Change> {
     let shared = catalog
         .jobs()
         .into_iter()
-        .find_map(|(_, other)| other.home.clone().filter(|_| other.file == sink.file));
-    let settled = Definition {
-        home: Some(shared.unwrap_or(own)),
-        ..sink.clone()
-    };
+        .find_map(|(_, other)| other.home().filter(|_| other.file() == sink.file()));
+    let mut settled = sink.clone();
+    settled.sink_mut()?.home = Some(shared.cloned().unwrap_or(own));
     Some((name.to_owned(), Some(settled)))
 }

@@ -82,8 +82,8 @@ impl Run {
             .get()
             .is_some_and(|(_, at)| at.elapsed() > RESTART.1);
         self.definition.run() == definition.run()
-            && self.definition.unreadable == definition.unreadable
-            && self.definition.home == definition.home
+            && self.definition.unreadable() == definition.unreadable()
+            && self.definition.home() == definition.home()
             && self.definition.is_held == definition.is_held
             && self.definition.is_leaving_flink() == definition.is_leaving_flink()
             && !is_due
@@ -141,7 +141,7 @@ impl Context {
         let activity = match (hold.map_or(home, Err), owner, &descriptors) {
             _ if definition.is_held => Activity::Paused,
             (Err(absence), owner, _) => Activity::Away(owner.err().unwrap_or(absence)),
-            (_, _, Ok(_)) if definition.is_on_flink => supervise(self, job, catalog, &task),
+            (_, _, Ok(_)) if definition.is_on_flink() => supervise(self, job, catalog, &task),
             (_, Err(objection), _) => Activity::Failed(objection),
             (_, _, Err(lack)) => Activity::Failed(lack.to_string()),
             (_, Ok(owner), _) => spawn(self, job, catalog, owner, &task)
@@ -255,7 +255,7 @@ fn report(worker: &(String, String), slot: &Slot<Run>) -> JobReport {
     let (state, problem) = match &slot.activity {
         Activity::Started(job) => return JobReport::new(worker, definition, job.status()),
         Activity::Paused => (JobState::Paused, None),
-        Activity::Away(cause) if definition.is_paused || definition.waits_for.is_some() => {
+        Activity::Away(cause) if definition.is_paused || definition.waits_for().is_some() => {
             (JobState::Paused, Some(cause))
         }
         Activity::Away(cause) => (JobState::Retrying, Some(cause)),
@@ -318,7 +318,7 @@ fn supervise(
         return Activity::Away(NOT_CONNECTED.to_owned());
     };
     let views = Subject::of(job, catalog).and_then(|subject| {
-        let successor = match &definition.role {
+        let successor = match definition.role() {
             Some(Role::Builds(view)) => Some(Subject::successor(view, catalog)?),
             _ => None,
         };
@@ -362,7 +362,7 @@ fn spawn(
     owner: Permissions,
     run: &Run,
 ) -> Result<RunningJob, String> {
-    if let Some(Role::Switches(root, number)) = definition.role.clone() {
+    if let Some(Role::Switches(root, number)) = definition.role().cloned() {
         let (cluster, owners) = (
             context.options.cluster.clone(),
             context.options.owners.clone(),
@@ -419,7 +419,7 @@ fn spawn(
             }
             let mut secrets = sink.secrets().into_iter();
             secrets.try_for_each(|secret| check_secret(&files, &secret))?;
-            let late = (!definition.late_columns.is_empty()).then(|| definition.run());
+            let late = (!definition.late_columns().is_empty()).then(|| definition.run());
             launch.start(name, move |status| async move {
                 comparison.schedule(&status, late);
                 let start = |outgrowth| {

@@ -6,7 +6,7 @@ use mainstem_syntax::error::{ErrorClass, SqlError};
 use mainstem_syntax::statement::ObjectKind;
 
 use crate::catalog::definitions::connectors::tables_topic;
-use crate::catalog::definitions::{Aside, Catalog};
+use crate::catalog::definitions::{Catalog, Details};
 use crate::jobs::report::{JobState, Reporter};
 use crate::jobs::traces;
 use crate::session::declared::unplaced;
@@ -20,7 +20,7 @@ fn user<'a>(source: &str, all: &'a Catalog) -> Option<(&'a str, ObjectKind)> {
     let is_own = |name: &str| all.topic_of(name).and_then(|it| all.database_of(it)) == Some(source);
     let mut readers = all.in_order();
     readers.retain(|(_, it)| it.uses().any(is_own));
-    let reader = readers.pop().map(|(name, it)| (name, it.kind));
+    let reader = readers.pop().map(|(name, it)| (name, it.kind()));
     sink.map(|(name, _)| (&**name, ObjectKind::Sink)).or(reader)
 }
 
@@ -65,7 +65,9 @@ impl Session {
         let all = self.connected().await?.definitions.catalog().await?;
         let found = all.connector(name).cloned();
         self.change_connector(name, &|it| {
-            (it.aside, it.is_paused) = (Some(Aside::Connector { is_dropped: true }), false);
+            if let Details::Connector { is_dropped, .. } = &mut it.details {
+                (*is_dropped, it.is_paused) = (true, false);
+            }
         })
         .await?;
         match self.await_connector(name, false).await? {
@@ -83,7 +85,7 @@ impl Session {
         lines.push(format!("dropped {name}"));
         if found
             .as_ref()
-            .is_some_and(|it| it.kind == ObjectKind::Source)
+            .is_some_and(|it| it.kind() == ObjectKind::Source)
         {
             let (tables, user) = (self.tables_of(name).await?, self.user().await?);
             for (topic, _) in &tables {

@@ -13,7 +13,7 @@ use mainstem_syntax::statement::{ObjectKind, Statement};
 use mainstem_views::decode::{DescribedTable, described, widen};
 
 use crate::catalog::definitions::connectors::tables_topic;
-use crate::catalog::definitions::{Catalog, Definition};
+use crate::catalog::definitions::{Catalog, Definition, TopicDetails};
 use crate::define::proposal::{for_description, for_rows};
 use crate::jobs::report::JobState;
 use crate::session::Session;
@@ -195,12 +195,16 @@ impl Session {
         }
         Ok(Some(Definition {
             statement: for_rows(&schema).trim_end_matches(';').to_owned(),
-            schema: Some(schema),
-            is_inferred: true,
-            left_out: proposed.left_out,
-            text_numbers: table.text_numbers,
-            enums: table.enums,
-            ..Definition::new(ObjectKind::Table)
+            ..Definition::of_topic(
+                schema,
+                TopicDetails {
+                    is_inferred: true,
+                    left_out: proposed.left_out,
+                    text_numbers: table.text_numbers,
+                    enums: table.enums,
+                    own_topic: None,
+                },
+            )
         }))
     }
 
@@ -211,7 +215,7 @@ impl Session {
         catalog: &Catalog,
     ) -> Result<(), SqlError> {
         for name in names {
-            let stored = catalog.get(name).filter(|it| it.is_inferred);
+            let stored = catalog.get(name).filter(|it| it.is_inferred());
             let Some(narrow) = stored.and_then(|it| it.schema.clone()) else {
                 continue;
             };
@@ -233,7 +237,7 @@ impl Session {
             for sink in catalog.readers(name) {
                 if catalog
                     .get(sink)
-                    .is_some_and(|it| it.kind == ObjectKind::Sink)
+                    .is_some_and(|it| it.kind() == ObjectKind::Sink)
                 {
                     self.warnings.push(late_column_warning(sink, &first));
                 }
@@ -247,7 +251,7 @@ impl Session {
 fn outdated<'a>(stored: Option<&Definition>, now: &'a DescribedTable) -> Vec<(&'a str, Cause)> {
     use ColumnType::{BigInt, Decimal, Int};
     let Some(stored) = stored
-        .filter(|it| it.is_inferred)
+        .filter(|it| it.is_inferred())
         .and_then(|it| it.schema.as_ref())
     else {
         return Vec::new();
