@@ -76,10 +76,10 @@ CREATE TABLE changes (id BIGINT PRIMARY KEY) WITH (format = 'debezium');
 CREATE MATERIALIZED VIEW changed AS SELECT sum(id) AS total FROM changes;
 """
 EXPIRING = """
-CREATE SOURCE sales (id BIGINT, shop BIGINT);
+CREATE SOURCE sales (id BIGINT, shop BIGINT, WATERMARK FOR _time AS _time);
 CREATE MATERIALIZED VIEW totals AS SELECT shop, sum(id) AS total FROM sales GROUP BY shop;
 CREATE MATERIALIZED VIEW unique_ids AS SELECT count(*) AS n FROM (SELECT DISTINCT ON (id) * FROM sales);
-CREATE MATERIALIZED VIEW pairs WITH (state.ttl = '36500 days') AS SELECT a.id FROM sales a JOIN sales b ON b.id = a.id + 20;
+CREATE MATERIALIZED VIEW pairs WITH (state.ttl = '3650 days') AS SELECT a.id FROM sales a JOIN sales b ON b.id = a.id + 20;
 CREATE MATERIALIZED VIEW by_key AS SELECT _key AS k, count(*) AS n FROM sales GROUP BY _key;
 """
 NESTED = """
@@ -206,7 +206,7 @@ def later_restart(node: Node) -> None:
 
 def write_late_columns(node: Node) -> None:
     """A sink that got a column after it had copied a row. It is paused, so only `late_columns` can make the later binary compare its table."""
-    node.run("produce items --key id", lines([{"id": 1, "a": 2, "b": 3}]))
+    node.run("produce items --format json --key id", lines([{"id": 1, "a": 2, "b": 3}]))
     sink = f"CREATE SINK copy FROM items WITH (connector = 'sqlite', path = '{HERE}/copy.db')"
     node.run("sql --wait", f"CREATE TABLE items (id BIGINT PRIMARY KEY, a BIGINT); {sink}")
     node.run("sql --wait", "PAUSE copy; ALTER TABLE items ADD COLUMN b BIGINT")
@@ -214,7 +214,7 @@ def write_late_columns(node: Node) -> None:
     assert '"late_columns":["b"]' in [it for it in definitions if "CREATE SINK" in it][-1]
 
     query = "SELECT json_object('a', a, 'b', b) FROM copy ORDER BY id"
-    node.later("mainstem produce items --key id", text=lines([{"id": 4, "a": 5, "b": 6}]))
+    node.later("mainstem produce items --format json --key id", text=lines([{"id": 4, "a": 5, "b": 6}]))
     later_restart(node)
     node.later("mainstem sql --wait", text="RESUME copy")
     node.later("mainstem status | grep -q '1 difference' && echo {}", [{}], kind="until")
@@ -259,7 +259,11 @@ def write_letters(node: Node) -> None:
 
     def change(after: Row | None) -> None:
         event = {"before": None, "after": after, "source": {"table": "changes"}, "op": "c" if after else "t"}
-        node.run("produce changes --partition 0", lines([event]))
+        row = {"type": "struct", "optional": True, "name": "changes.Value", "fields": [{"field": "id", "type": "int64"}]}
+        source = {"field": "source", "type": "struct", "fields": [{"field": "table", "type": "string"}]}
+        fields = [row | {"field": "before"}, row | {"field": "after"}, source, {"field": "op", "type": "string"}]
+        schema = {"type": "struct", "name": "changes.Envelope", "fields": fields}
+        node.run("produce changes --partition 0", lines([{"schema": schema, "payload": event}]))
 
     def has_letters(topic: str, count: int) -> bool:
         return topic in node.run("topic list") and len(node.run(f"consume {topic} --until-end --committed --json").splitlines()) == count
@@ -276,7 +280,7 @@ def write_letters(node: Node) -> None:
     node.run(f"connector create copy connector.class=jdbc-sink topics=changes connection.url=jdbc:sqlite:{HERE}/copy.db {options}")
     # The registry doesn't have the second schema yet.
     node.run("produce counts --raw", avro(1, 1) + avro(2, 20))
-    node.run("produce items --key id", lines({"id": it} for it in (1, 2, 3)))
+    node.run("produce items --format json --key id", lines({"id": it} for it in (1, 2, 3)))
     for after in ({"id": 1}, None, {"id": 2}, {"id": 4}):
         change(after)
     for topic, count in {"dlq.summed": 1, "dlq.kept": 1, "dlq.changed": 1, "connect-dlq.copy": 2}.items():
@@ -302,7 +306,7 @@ def write_expired(node: Node) -> None:
     """Views whose whole input has expired. Only their state has it, so a migration can't compute them again."""
     first, second = ([{"id": it, "shop": it % 2} for it in ids] for ids in (range(20), range(15, 30)))
     node.run("topic create sales --partitions 1")
-    node.run("produce sales --key shop", lines(first))
+    node.run("produce sales --format json --key shop", lines(first))
     node.run("sql --wait", EXPIRING)
     node.run("sql --wait", "".join(f"SELECT * FROM {it};" for it in ("totals", "unique_ids", "pairs", "by_key")))
     node.run("config set --topic sales retention.ms=1")
@@ -312,7 +316,7 @@ def write_expired(node: Node) -> None:
     ids = [[it["id"] for it in first + second if it["shop"] == shop] for shop in (0, 1)]
     node.later_sql("SELECT count(*) AS n FROM sales; SELECT * FROM unique_ids", [{"n": 0}, {"n": 20}])
     later_restart(node)
-    node.later("mainstem produce sales --key shop", text=lines(second))
+    node.later("mainstem produce sales --format json --key shop", text=lines(second))
     node.later_sql("SELECT total FROM totals ORDER BY shop", ({"total": sum(it)} for it in ids))
     node.later_sql("SELECT * FROM by_key ORDER BY k", ({"k": str(shop), "n": len(it)} for shop, it in enumerate(ids)))
     node.later_sql("SELECT * FROM unique_ids", [{"n": 30}])

@@ -188,10 +188,15 @@ fn the_data_of_every_release_grows_into_a_cluster() {
     // Growth copies topics and metadata. These archives are a cluster already, start other nodes, or add only what is inside topics and files.
     let left_out = [
         "bucket.zip",
+        "captured.zip",
         "cluster.zip",
+        "columns.zip",
         "database.zip",
         "disk.zip",
+        "expired.zip",
         "lake.zip",
+        "late.zip",
+        "letters.zip",
         "mirror.zip",
         "packs.zip",
         "standby.zip",
