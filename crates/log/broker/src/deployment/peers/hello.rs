@@ -70,11 +70,17 @@ impl Card {
         let registered = image
             .zip(self.node_id)
             .and_then(|(image, id)| image.broker(id));
+        let features = registered.map(|it| it.features.iter().map(|row| &*row.0));
+        self.check_features(features)
+    }
+
+    fn check_features<'a>(
+        &self,
+        registered: Option<impl Iterator<Item = &'a str>>,
+    ) -> Result<(), Refusal> {
         let is_recent = match self.protocol {
             ..PREVIOUS_PROTOCOL => false,
-            PREVIOUS_PROTOCOL => {
-                registered.is_none_or(|it| is_recent_release(it.features.iter().map(|row| &*row.0)))
-            }
+            PREVIOUS_PROTOCOL => registered.is_none_or(is_recent_release),
             _ => true,
         };
         if is_recent {
@@ -171,5 +177,33 @@ pub(crate) mod uuid_text {
         String::deserialize(input)?
             .parse()
             .map_err(serde::de::Error::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_peer_before_the_previous_release_is_told_to_stop_all_nodes() {
+        for (release, protocol, feature, is_refused) in [
+            ("0.3", 0, None, true),
+            ("0.4", 1, Some("metadata.version"), true),
+            ("0.5", 1, Some("mainstem.view.groups"), false),
+            (
+                "0.6, after a full stop of 0.4",
+                2,
+                Some("metadata.version"),
+                false,
+            ),
+        ] {
+            let card = Card {
+                protocol,
+                ..Card::default()
+            };
+            let refusal = card.check_features(feature.map(std::iter::once)).err();
+            let has_advice = refusal.map(|it| it.to_string().contains("stop all nodes"));
+            assert_eq!(has_advice, is_refused.then_some(true), "{release}");
+        }
     }
 }

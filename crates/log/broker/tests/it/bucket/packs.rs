@@ -132,6 +132,19 @@ fn a_thousand_slow_partitions_need_a_tenth_of_six_requests_each() {
 }
 
 #[test]
+fn tiered_partitions_share_a_pack_too() {
+    let mut scene = stepped(&[]);
+    topics(&mut scene.wire, &[("slow", MANY)]);
+    set_config(&mut scene.wire, "slow", "remote.storage.enable", "true");
+    for text in ["first", "second"] {
+        trickle(&mut scene.wire, MANY, text);
+        round(&scene.store, |_, _| None);
+    }
+    assert_eq!(keys(&scene.store, ".pack").len(), 2);
+    check_restore(scene, MANY);
+}
+
+#[test]
 fn the_sweep_deletes_only_the_packs_that_no_partition_needs() {
     let mut scene = stepped(&["backup.retention.ms=1000"]);
     topics(&mut scene.wire, &[("slow", MANY)]);
