@@ -70,7 +70,8 @@ impl<'a> Asked<'a> {
             ErrorCode::InvalidTopicException if is_internal(topic) => {
                 "the node writes its internal topics itself: choose another topic".to_owned()
             }
-            ErrorCode::InvalidTopicException if message.contains("collides with") => {
+            // A legal name is refused only if it collides with another.
+            ErrorCode::InvalidTopicException if self.topic.is_some_and(is_legal_name) => {
                 "choose a name that differs in more than letter case, '.' and '_'".to_owned()
             }
             ErrorCode::InvalidTopicException => {
@@ -83,7 +84,8 @@ impl<'a> Asked<'a> {
                 "each replica needs a node of its own   ·   count the nodes: mainstem cluster"
                     .to_owned()
             }
-            ErrorCode::InvalidRecord if message.contains("violates the contract") => {
+            // `produce` checks the keys of a compacted topic itself, so that leaves the contract.
+            ErrorCode::InvalidRecord => {
                 format!("see the contract: mainstem topic describe {topic}")
             }
             ErrorCode::PolicyViolation => return of_policy(message, self.topic),
@@ -148,6 +150,12 @@ impl<'a> Asked<'a> {
         let named = properties.filter(|(name, _)| message.contains(name));
         named.max_by_key(|(name, _)| name.len()) // `local.retention.ms` contains `retention.ms`
     }
+}
+
+/// Kafka's rule for the names of topics.
+fn is_legal_name(topic: &str) -> bool {
+    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    topic.len() <= 249 && !["", ".", ".."].contains(&topic) && topic.bytes().all(is_legal)
 }
 
 /// What to do if encryption or the login fails.

@@ -11,8 +11,6 @@ use mainstem_terminal::streams::{note, stderr, stderr_is_terminal};
 use crate::advice::{Asked, NODES_DOWN, of_security};
 use crate::defaults::BOOTSTRAP;
 
-const START_THERE: &str = "start a node there: mainstem server --listen ";
-
 /// Why a command failed.
 #[derive(Debug)]
 pub(crate) enum Failure {
@@ -27,7 +25,12 @@ pub(crate) enum Failure {
         hint: Option<String>,
     },
     /// The cluster cannot be reached.
-    Unreachable { message: String, hint: String },
+    Unreachable {
+        message: String,
+        hint: String,
+        /// The node that has refused the connection.
+        address: Option<String>,
+    },
     /// A comparison found differences, or a check says no. That is its output, so this has no message.
     Different,
     /// Ctrl-C.
@@ -65,13 +68,19 @@ impl Failure {
             ClientError::Connect { address, .. } => Self::Unreachable {
                 message,
                 hint: start_hint(address),
+                address: Some(address.clone()),
             },
             ClientError::Lost { .. } | ClientError::Timeout { .. } => {
                 let hint =
                     "the node may be overloaded, stopping or in a network partition: try again, name another, or read its log or /readyz".to_owned();
-                Self::Unreachable { message, hint }
+                Self::Unreachable {
+                    message,
+                    hint,
+                    address: None,
+                }
             }
             ClientError::Security { cause, .. } => Self::Unreachable {
+                address: None,
                 message,
                 hint: of_security(cause).to_owned(),
             },
@@ -116,7 +125,9 @@ impl Failure {
         match self {
             Self::No { message, hint } => (Some(message), hint, ExitCode::from(1)),
             Self::Use { message, hint } => (Some(message), hint, ExitCode::from(2)),
-            Self::Unreachable { message, hint } => (Some(message), Some(hint), ExitCode::from(3)),
+            Self::Unreachable { message, hint, .. } => {
+                (Some(message), Some(hint), ExitCode::from(3))
+            }
             Self::Different => (None, None, ExitCode::from(1)),
             Self::Interrupted => (None, None, ExitCode::from(130)),
             Self::PipeClosed => (None, None, ExitCode::SUCCESS),
@@ -169,6 +180,7 @@ impl From<TerminalError> for Failure {
     fn from(mistake: TerminalError) -> Self {
         match mistake {
             TerminalError::No { message, hint } => Self::No { message, hint },
+            error @ TerminalError::Record { .. } => error.counting("line").into(),
             TerminalError::Use { message, hint } => Self::usage(message, hint),
             TerminalError::Request { error, topic } => Self::of_request(
                 &error,
@@ -255,9 +267,12 @@ fn cluster_hint(error: &mainstem_broker::ClusterError) -> &'static str {
 }
 
 /// Replaces the advice to start a node, if the cluster named the address and the user didn't. A standalone node there would do harm.
-pub(crate) fn hint_for_member(hint: &str, bootstrap: &str) -> Option<String> {
-    let (before, address) = hint.split_once(START_THERE)?;
-    (address != bootstrap).then(|| format!("{before}{NODES_DOWN}"))
+pub(crate) fn hint_for_member(hint: &str, address: &str, bootstrap: &str) -> Option<String> {
+    (address != bootstrap).then(|| hint.replace(&start_there(address), NODES_DOWN))
+}
+
+fn start_there(address: &str) -> String {
+    format!("start a node there: mainstem server --listen {address}")
 }
 
 /// What to do if nothing listens at an address.
@@ -270,7 +285,7 @@ fn start_hint(address: &str) -> String {
             "start a node: mainstem server   ·   or name another one: --bootstrap HOST:PORT"
                 .to_owned()
         }
-        _ if is_local => format!("{START_THERE}{address}"),
+        _ if is_local => start_there(address),
         _ => "check the address, and that a node is running there".to_owned(),
     }
 }

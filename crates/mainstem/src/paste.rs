@@ -88,14 +88,22 @@ fn with_options(hint: &str, value: impl Fn(&str) -> Option<String>) -> String {
 impl Failure {
     /// Adds the user's cluster to the commands in the hint.
     pub(crate) fn for_user(mut self, global: &Global) -> Self {
+        if let Self::Unreachable {
+            hint,
+            address: Some(address),
+            ..
+        } = &mut self
+            && let Some(of_member) = hint_for_member(hint, address, &global.bootstrap)
+        {
+            *hint = of_member;
+        }
         let hint = match &mut self {
             Self::No { hint, .. } | Self::Use { hint, .. } => hint.as_mut(),
             Self::Unreachable { hint, .. } => Some(hint),
             Self::Different | Self::Interrupted | Self::PipeClosed => None,
         };
         if let Some(hint) = hint {
-            let of_member = hint_for_member(hint, &global.bootstrap);
-            *hint = for_user(global, of_member.as_ref().unwrap_or(hint));
+            *hint = for_user(global, hint);
         }
         self
     }
@@ -108,9 +116,9 @@ mod tests {
     #[test]
     fn no_hint_starts_a_lone_node_at_the_address_of_a_member() {
         let hint = "start a node there: mainstem server --listen a:2";
-        assert_eq!(hint_for_member(hint, "a:2"), None);
+        assert_eq!(hint_for_member(hint, "a:2", "a:2"), None);
         for bootstrap in ["a:1", "a:1,a:2"] {
-            let replaced = hint_for_member(hint, bootstrap);
+            let replaced = hint_for_member(hint, "a:2", bootstrap);
             assert!(replaced.is_some_and(|it| it.ends_with("mainstem cluster")));
         }
     }

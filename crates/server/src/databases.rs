@@ -8,6 +8,7 @@ use mainstem_connect::{
     Connect, DeclaredConnectors, DeclaredIn, KeptConnector, KeptState, KeptTask, SQL_DISCARD,
 };
 use mainstem_jobs::worker::Lost;
+use mainstem_problem::{Problem, ProblemKind, describe};
 use mainstem_sql::{
     ConnectorWatch, DEFINITIONS, DeclaredConnector, JobReport, JobState, TopicWatch, WorkerOptions,
 };
@@ -107,6 +108,7 @@ impl Databases {
         let Some(KeptTask {
             state,
             trace,
+            problems,
             metrics,
         }) = task
         else {
@@ -118,11 +120,12 @@ impl Databases {
         };
         let name = &declared.name;
         let letters = (waiting > 0).then(|| {
-            format!(
+            let cause = format!(
                 "dead letters wait in connect-dlq.{name}: {waiting}; see mainstem redrive {name}"
-            )
+            );
+            Problem::new(ProblemKind::DeadLetters, cause)
         });
-        let problems = trace.clone().into_iter().chain(letters);
+        let texts = trace.clone().into_iter().chain(describe(&letters));
         JobReport {
             state: match state {
                 // Before its first commit, a source hasn't described its tables.
@@ -135,7 +138,8 @@ impl Databases {
                 KeptState::Paused => JobState::Paused,
                 KeptState::Failed => JobState::Failed,
             },
-            problem: problems.reduce(|all, next| format!("{all}; {next}")),
+            problem: texts.reduce(|all, next| format!("{all}; {next}")),
+            problems: problems.iter().cloned().chain(letters).collect(),
             read: metrics.read,
             written: metrics.written,
             lag: metrics.lag,

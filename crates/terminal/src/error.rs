@@ -11,6 +11,13 @@ pub enum TerminalError {
         message: String,
         hint: Option<String>,
     },
+    /// One line or row of the input was refused. See [`Self::counting`].
+    Record {
+        number: String,
+        /// It continues after the number, such as ` has no key`.
+        rest: String,
+        hint: String,
+    },
     /// The options don't fit.
     Use {
         message: String,
@@ -42,11 +49,35 @@ impl TerminalError {
         }
     }
 
+    pub(crate) fn at_line(
+        number: impl ToString,
+        rest: impl Into<String>,
+        hint: impl Into<String>,
+    ) -> Self {
+        Self::Record {
+            number: number.to_string(),
+            rest: rest.into(),
+            hint: hint.into(),
+        }
+    }
+
+    /// Words the place of a refused record, in a `unit` such as `line` or `row`. Other errors stay as they are.
+    #[must_use]
+    pub fn counting(self, unit: &str) -> Self {
+        match self {
+            Self::Record { number, rest, hint } => {
+                Self::with_hint(format!("{unit} {number}{rest}"), hint)
+            }
+            other => other,
+        }
+    }
+
     /// Puts another remedy first.
     pub(crate) fn or_else(mut self, first: &str) -> Self {
         if let Self::No {
             hint: Some(hint), ..
-        } = &mut self
+        }
+        | Self::Record { hint, .. } = &mut self
         {
             *hint = format!("{first}   ·   or {hint}");
         }

@@ -292,7 +292,7 @@ impl<'a> Sender<'a> {
         let held = self.replace_topic().await?;
         let (cluster, options) = (&self.cluster, self.options);
         let tell = |text: &str| self.progress.suspend(|| (self.say)(text));
-        let count = topic::find_or_create(cluster, &options.topic, tell).await?;
+        let count = topic::find_or_create(cluster, &options.topic, tell, tell).await?;
         chosen_partitions(&options.topic, count, options.partition)?;
         self.partitions = Some(count);
         if !self.limit.exists {

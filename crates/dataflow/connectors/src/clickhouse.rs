@@ -213,6 +213,7 @@ impl ClickHouseSink {
     /// A backfill can span more partitions than the server allows in one insert. Smaller inserts would make even more parts, so it raises that limit.
     async fn run(&self, body: Vec<u8>, settings: &[(&str, &str)]) -> Result<(), Error> {
         // This error has the code of too many parts, but it doesn't pass.
+        // Foreign text: ClickHouse uses this code for too many parts, too.
         let is_too_wide = |error: &Error| error.to_string().contains("Too many partitions");
         let (client, body, most) = (
             &self.server.client,

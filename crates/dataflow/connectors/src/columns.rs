@@ -114,7 +114,7 @@ pub(crate) fn check_row(datum: &Datum) -> Result<(), BadRecord> {
         ));
     }
     match row.at(limits::FIELDS_MAX) {
-        Some(_) => Err(BadRecord(format!(
+        Some(_) => Err(BadRecord::new(format!(
             "the value has more than {} fields; drop some with the transform ReplaceField",
             limits::FIELDS_MAX
         ))),

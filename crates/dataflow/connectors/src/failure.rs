@@ -16,7 +16,7 @@ pub(crate) fn failure(error: SinkError) -> Error {
             error,
             "restore it and restart the task, or reset the connector's offsets to copy all records again",
         )),
-        _ if error.is_retriable() => Error::retry(error),
+        _ if error.is_retriable() => Error::retry_at(error.unreachable().map(str::to_owned), error),
         _ => Error::fatal(error),
     }
 }

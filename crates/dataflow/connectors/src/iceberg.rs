@@ -267,7 +267,7 @@ impl IcebergSink {
             .filter(|input| is_shared || input.topic == origin.partition.topic);
         match writers.count() {
             0 | 1 => Ok(()),
-            _ => Err(BadRecord::new(columns::UNORDERED_TRUNCATE)),
+            _ => Err(BadRecord::truncate(columns::UNORDERED_TRUNCATE)),
         }
     }
 

@@ -250,6 +250,7 @@ fn failure(error: SinkError) -> Error {
             return Error::retry(WithRemedy(error, "check sslmode and sslrootcert"));
         }
         SinkError::NoTable { .. } => "create it, or set auto.create=true",
+        // Foreign text: SQLite has no code for this.
         SinkError::Sqlite(cause) if cause.to_string().contains("ON CONFLICT") => NO_INDEX,
         SinkError::Mysql(_) => match error.mysql_code() {
             Some(1045 | 1698) => "check connection.user and connection.password",

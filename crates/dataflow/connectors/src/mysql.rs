@@ -13,6 +13,7 @@ mod chunks;
 mod config;
 mod cursor;
 mod ddl;
+mod drifts;
 mod error;
 mod gtid;
 mod history;

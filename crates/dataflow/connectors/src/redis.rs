@@ -114,7 +114,7 @@ impl Sink for RedisSink {
                     if let Reply::ServerError(cause) = reply {
                         refused.push((
                             origin,
-                            BadRecord(format!("Redis rejected the record: {cause}")),
+                            BadRecord::new(format!("Redis rejected the record: {cause}")),
                         ));
                     }
                 }

@@ -31,7 +31,7 @@ pub(crate) fn rows(result: Result<(), SinkError>) -> Result<Vec<(usize, BadRecor
     match result {
         Err(SinkError::Refused { rows }) => Ok(rows
             .into_iter()
-            .map(|row| (row.row, BadRecord(row.cause)))
+            .map(|row| (row.row, BadRecord::new(row.cause)))
             .collect()),
         other => other.map(|()| Vec::new()),
     }

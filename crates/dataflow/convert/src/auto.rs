@@ -120,7 +120,7 @@ impl Converter for Auto {
             && id.is_possible()
         {
             let missing = || {
-                BadRecord(format!(
+                BadRecord::new(format!(
                     "the value has the schema id {id}, but there is no registry; set value.converter.{URL}"
                 ))
             };

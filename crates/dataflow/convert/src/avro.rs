@@ -136,7 +136,7 @@ impl Avro {
     fn derive(&self, schema: &Schema) -> Result<Derived<Plan>, BadRecord> {
         let (json, plan) = from_connect::translate(self, schema).map_err(BadRecord::new)?;
         let parsed = avro::Schema::parse(&json.to_string(), &[])
-            .map_err(|cause| BadRecord(format!("the schema has no Avro form: {cause}")))?;
+            .map_err(|cause| BadRecord::new(format!("the schema has no Avro form: {cause}")))?;
         let root = parsed.nullable(parsed.root()).unwrap_or(parsed.root());
         Ok(Derived {
             text: parsed.canonical().to_owned(),

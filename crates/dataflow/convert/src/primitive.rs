@@ -64,7 +64,7 @@ impl Converter for Primitive {
             None => Value::Null,
             Some(bytes) => read(kind, bytes).ok_or_else(|| {
                 let length = bytes.len();
-                BadRecord(format!("data of length {length} isn't a valid {kind:?}; choose the converter that wrote it"))
+                BadRecord::new(format!("data of length {length} isn't a valid {kind:?}; choose the converter that wrote it"))
             })?,
         };
         Ok(Datum::new(self.0.clone(), value))
@@ -76,7 +76,7 @@ impl Converter for Primitive {
             return Ok(false);
         }
         write(kind, datum, out).ok_or_else(|| {
-            BadRecord(format!(
+            BadRecord::new(format!(
                 "the converter writes only type {kind:?}; choose another converter"
             ))
         })?;

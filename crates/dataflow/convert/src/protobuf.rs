@@ -176,7 +176,7 @@ impl Format for Protobuf {
     fn writer(&self, schema: &Arc<Schema>) -> Result<Derived<Self::Writer>, BadRecord> {
         let source = from_connect::source(self, schema).map_err(BadRecord::new)?;
         let file = protobuf::Schema::parse(&source, &[])
-            .map_err(|cause| BadRecord(format!("the schema has no Protobuf form: {cause}")))?;
+            .map_err(|cause| BadRecord::new(format!("the schema has no Protobuf form: {cause}")))?;
         let message = file.first_message().map_err(BadRecord::new)?;
         let plan = Plan::new(self, &file, message, schema).map_err(BadRecord::new)?;
         Ok(Derived {

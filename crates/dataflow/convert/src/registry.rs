@@ -157,7 +157,7 @@ impl<F: Format> RegistryConverter<F> {
                 let schema = self.client.schema(id).await?;
                 let reader = match schema.schema_type() {
                     found if found == F::TYPE => self.format.reader(schema),
-                    found => Err(BadRecord(format!(
+                    found => Err(BadRecord::new(format!(
                         "schema {id} is {found}, not {}. Use the converter for {found}",
                         F::TYPE
                     ))),
@@ -298,7 +298,7 @@ fn refusal(request: &Request, error: ClientError) -> Result<BadRecord, Error> {
         } => return Err(InvalidOption::new("basic.auth.user.info", error.to_string()).into()),
         _ => return Err(InvalidOption::new("schema.registry.url", error.to_string()).into()),
     }
-    Ok(BadRecord(match request {
+    Ok(BadRecord::new(match request {
         Request::Schema(id) => format!("cannot fetch schema {id}: {error}"),
         Request::Id { subject, .. } if error.is_not_found() => format!(
             "the subject {subject} doesn't have the record's schema. Register it, or set auto.register.schemas=true"

@@ -25,6 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use mainstem_problem::Problem;
 use mainstem_protocol::Str;
 use mainstem_stdx::lock;
 use tokio::sync::Notify;
@@ -38,9 +39,6 @@ use crate::status::Gauges;
 pub(crate) use member::Member;
 pub(crate) use running::Groups;
 pub use running::{GroupPlan, RunningGroupGuard};
-
-/// What the status of a view says while a failed view holds it back. The topic follows.
-pub const WAITS_FOR_VIEW: &str = "it waits for the view that writes topic";
 
 /// The topics that the views of a group write, whether or not they run.
 pub type Roster = BTreeMap<Str, ExpectedState>;
@@ -99,7 +97,7 @@ struct Board {
     /// Until when the owner's quota holds back the next commit.
     throttled_until: i64,
     /// See [`crate::points::Gate::doubt`].
-    doubt: Option<String>,
+    doubt: Option<Problem>,
 }
 
 /// One start of a job, from its claim on.

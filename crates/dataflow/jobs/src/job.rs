@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use mainstem_access::own_names::PREFIX;
+use mainstem_problem::{Problem, ProblemKind, Subject};
 use mainstem_protocol::Str;
 
 use crate::log::LogError;
@@ -73,6 +74,8 @@ pub enum JobError {
     Sink {
         cause: Box<dyn std::error::Error + Send + Sync>,
         is_retriable: bool,
+        /// The address of the system that can't be reached, if that is the cause.
+        unreachable: Option<String>,
     },
     /// The local copy of the state is of no use. The next start rebuilds it.
     #[error("can't keep the state in {}: {cause}", path.display())]
@@ -138,6 +141,16 @@ pub enum JobError {
 }
 
 impl JobError {
+    /// The problem of a job that starts again after this error.
+    pub(crate) fn interruption(&self) -> Problem {
+        let (kind, address) = match self {
+            Self::Log(error) => (error.problem_kind(), None),
+            Self::Sink { unreachable, .. } => (ProblemKind::Unavailable, unreachable.as_deref()),
+            _ => (ProblemKind::Unavailable, None),
+        };
+        Problem::new(kind, self.to_string()).about(address.map(Subject::system))
+    }
+
     /// True if the job may succeed when it starts again.
     pub fn is_retriable(&self) -> bool {
         match self {

@@ -36,13 +36,14 @@ pub use clock::progress::InputPosition;
 pub use clock::upstream::Relay;
 pub use clock::{Clock, EventTime, Timing};
 pub use dlq::redrive;
-pub use group::{ExpectedState, GroupPlan, JobGroup, Roster, RunningGroupGuard, WAITS_FOR_VIEW};
+pub use group::{ExpectedState, GroupPlan, JobGroup, Roster, RunningGroupGuard};
 pub use job::{Job, JobError, dead_letter_topic, late_topic};
 pub use log::topic_watch::TopicWatch;
 pub use log::{
     ClusterLog, JobLog, LogError, LogTopic, PartitionOffsets, ReopenableLog, TopicPartition,
     grow_topic,
 };
+pub use mainstem_plugin::BadRecord;
 pub use memory::{Faults, MemoryClient, MemoryLog};
 pub use query::{run, run_dry, run_in};
 pub use runtime::background;

@@ -9,6 +9,7 @@ mod turns;
 use std::time::Duration;
 
 use mainstem_client::{ClusterOptions, RecordList};
+use mainstem_problem::Problem;
 
 use self::ahead::Ahead;
 use self::commit::OpenCommit;
@@ -103,8 +104,10 @@ struct Query<B> {
     records_max: usize,
     /// When it last computed a large step, unless it has released its free memory since.
     large_step_at: Option<i64>,
-    /// Why its own results may be wrong, and why its group holds it back. The status shows the second one first.
-    doubts: [Option<String>; 2],
+    /// Why its own results may be wrong.
+    doubts: Vec<Problem>,
+    /// Why its group holds it back. The status shows this instead of the doubts.
+    held_back: Option<Problem>,
     /// The commit that ends the turn, until it is complete.
     open: Option<OpenCommit>,
     ahead: Option<Ahead>,
@@ -119,7 +122,8 @@ impl<B: Body> Query<B> {
             has_few_calls: false,
             records_max: usize::MAX,
             large_step_at: None,
-            doubts: [None, None],
+            doubts: Vec::new(),
+            held_back: None,
             open: None,
             ahead: None,
         }

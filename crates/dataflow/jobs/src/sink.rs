@@ -15,6 +15,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use mainstem_client::Record;
+use mainstem_plugin::BadRecord;
+use mainstem_problem::{Problem, ProblemKind};
 use mainstem_protocol::Str;
 
 use crate::clock::progress::InputPosition;
@@ -24,7 +26,7 @@ use crate::log::{JobLog, LogTopic};
 use crate::status::JobStatus;
 
 /// A record that a sink can't store, and the cause.
-pub type Refused<Cause = String> = (Record, Cause);
+pub type Refused<Cause = BadRecord> = (Record, Cause);
 
 /// What a sink stores together with its rows. The log has the rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +39,7 @@ pub enum StoredWithRows {
 }
 
 /// A place outside the log, with the decoder of its records.
-pub trait JobSink<Cause = String> {
+pub trait JobSink<Cause = BadRecord> {
     type Error: std::error::Error + Send + Sync + 'static;
 
     fn keeps(&self) -> StoredWithRows {
@@ -143,6 +145,11 @@ pub trait JobSink<Cause = String> {
     /// True if the sink may succeed when the job starts again.
     fn is_retriable(error: &Self::Error) -> bool;
 
+    /// The address of the system that the sink can't reach, if that is the error.
+    fn unreachable(_error: &Self::Error) -> Option<&str> {
+        None
+    }
+
     /// True if another worker has claimed the job.
     fn is_fenced(error: &Self::Error) -> bool;
 }
@@ -155,6 +162,7 @@ fn failure<S: JobSink<Cause>, Cause>(job: &str, error: S::Error) -> JobError {
         },
         false => JobError::Sink {
             is_retriable: S::is_retriable(&error),
+            unreachable: S::unreachable(&error).map(str::to_owned),
             cause: Box::new(error),
         },
     }
@@ -177,7 +185,7 @@ pub async fn report_if_slow<T>(
         }
         waited += SINK_SLOW;
         let seconds = waited.as_secs();
-        let problem = format!("{job}: the sink hasn't responded for {seconds} s");
-        status.interrupt(problem);
+        let cause = format!("the sink hasn't responded for {seconds} s");
+        status.report(Problem::new(ProblemKind::SinkSlow, cause).reported_by(job));
     }
 }

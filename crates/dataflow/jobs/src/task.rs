@@ -97,7 +97,7 @@ pub(crate) async fn run<L: JobLog, W: Work<L>>(
         if status.committed_at() != before {
             retry.reset();
         }
-        retry.pause(log, &error.to_string()).await;
+        retry.pause(log, error.interruption()).await;
     }
     Ok(())
 }
@@ -191,7 +191,7 @@ async fn start<'a, L: JobLog, W: Work<L>>(
     };
     let inputs = Inputs::open(log, job, topics, &left, status)?;
     state_store.keep_loss(status);
-    status.set_doubt(state_store.with_doubts(&job.name, status.doubt()));
+    status.set_doubts(&state_store.with_doubts(&job.name, status.doubts()));
     let mut session = Session::new(job, status, state_store, inputs, claimed.least);
     session.start_clock(work.timing(), log.now());
     session.introduce(log).await?;

@@ -9,13 +9,59 @@ type Cause = Box<dyn std::error::Error + Send + Sync>;
 
 /// Why one record can't be processed. `errors.tolerance` decides whether the task goes on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct BadRecord(pub String);
+#[error("{cause}")]
+pub struct BadRecord {
+    pub kind: BadRecordKind,
+    pub cause: String,
+}
+
+/// What a redrive must know about a bad record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BadRecordKind {
+    Invalid,
+    /// A change event that empties its table. At the end of its topic, it would delete newer rows too.
+    Truncate,
+}
+
+impl BadRecordKind {
+    /// The value of a dead letter's header.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Invalid => "invalid",
+            Self::Truncate => "truncate",
+        }
+    }
+}
 
 impl BadRecord {
     pub fn new(cause: impl ToString) -> Self {
-        Self(cause.to_string())
+        let (kind, cause) = (BadRecordKind::Invalid, cause.to_string());
+        Self { kind, cause }
     }
+
+    /// A truncate event that can't be applied.
+    pub fn truncate(cause: impl ToString) -> Self {
+        let kind = BadRecordKind::Truncate;
+        Self {
+            kind,
+            ..Self::new(cause)
+        }
+    }
+
+    /// Edits the cause, and keeps the kind.
+    #[must_use]
+    pub fn reworded(self, edit: impl FnOnce(&str) -> String) -> Self {
+        let cause = edit(&self.cause);
+        Self { cause, ..self }
+    }
+}
+
+/// The cause of a retry, if another system can't be reached.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+struct Unreachable {
+    address: String,
+    message: String,
 }
 
 /// Why a task can't go on. After any of these, the runtime drops the source or sink.
@@ -36,6 +82,26 @@ pub enum Error {
 impl Error {
     pub fn retry(cause: impl Into<Cause>) -> Self {
         Self::Retry(cause.into())
+    }
+
+    /// A retry. With the `address` of a system that can't be reached, the problems of all its users count as one.
+    pub fn retry_at(address: Option<String>, cause: impl Into<Cause>) -> Self {
+        let cause = cause.into();
+        match address {
+            Some(address) => Self::retry(Unreachable {
+                address,
+                message: cause.to_string(),
+            }),
+            None => Self::Retry(cause),
+        }
+    }
+
+    /// The address that [`Self::retry_at`] got.
+    pub fn unreachable(&self) -> Option<&str> {
+        match self {
+            Self::Retry(cause) => Some(&cause.downcast_ref::<Unreachable>()?.address),
+            _ => None,
+        }
     }
 
     pub fn fatal(cause: impl Into<Cause>) -> Self {

@@ -19,7 +19,7 @@ mod trial;
 pub use connector::{Connector, Direction, Extras, Guarantee, Release, RowKey, Trial};
 pub use context::Context;
 pub use data::{Datum, Field, Kind, Schema, Value, logical};
-pub use error::{BadRecord, Error, InvalidOption};
+pub use error::{BadRecord, BadRecordKind, Error, InvalidOption};
 pub use far_end::{
     Captured, Copied, FarEnd, NO_REPAIR, SavedRows, TargetWriter, Unchecked, UndoCounts,
 };
@@ -29,7 +29,7 @@ pub use options::{Config, OptionDef, OptionType, Properties};
 pub use print::{Effect, Heading, Keys, RowFingerprint, RowFingerprints};
 pub use record::{Header, Record};
 pub use sink::{Commit, Origin, Partition, Position, Sink};
-pub use source::{Batch, Source, SourceOffset, TopicDrift};
+pub use source::{Batch, DriftKind, Source, SourceOffset, TopicDrift};
 pub use stages::{ConvertError, Converter, Part, Plugin, Predicate, Transform, is_called};
 pub use trial::{Finding, Sample, Tried};
 

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
 use crate::Pending;
@@ -31,7 +32,9 @@ pub struct Batch {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicDrift {
     pub topic: String,
-    /// It continues a sentence after "because". See also [`Self::is_about_columns`].
+    /// One for each reason.
+    pub kinds: Vec<DriftKind>,
+    /// It continues a sentence after "because".
     pub cause: String,
     /// Changes when the table drifts again, even for the same cause.
     pub version: u64,
@@ -39,17 +42,26 @@ pub struct TopicDrift {
     pub is_final: bool,
 }
 
+/// How a topic has come to differ from its table. Sources store these names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DriftKind {
+    /// The table's columns have changed, so a comparison must tell a null from a missing field.
+    Columns,
+    /// The table has another key.
+    Key,
+    /// The database doesn't report the changes that a foreign key cascades. No repair ends that.
+    Cascades,
+    /// The cluster was recovered to an earlier point. The runtime repairs that, whatever the connector's options say.
+    Recovery,
+    /// Rows have changed without events.
+    #[serde(other)]
+    Rows,
+}
+
 impl TopicDrift {
-    /// The cause of a drift that the runtime repairs, whatever the connector's options say.
-    pub const RECOVERED: &str = "the cluster was recovered to an earlier point, and the changes since then can't be read again";
-
     pub fn is_recovery(&self) -> bool {
-        self.cause.contains(Self::RECOVERED)
-    }
-
-    /// True for a text with the cause of a table whose columns have changed. Every such cause must have this word.
-    pub fn is_about_columns(cause: &str) -> bool {
-        cause.contains("column")
+        self.kinds.contains(&DriftKind::Recovery)
     }
 }
 

@@ -284,6 +284,14 @@ pub enum SinkError {
 }
 
 impl SinkError {
+    /// The address of the database, if it can't be reached.
+    pub fn unreachable(&self) -> Option<&str> {
+        match self {
+            Self::Unreachable { address, .. } => Some(address),
+            _ => None,
+        }
+    }
+
     /// True if a new claim and a retry may succeed: another process uses the database, the disk is full, or the connection was lost.
     pub fn is_retriable(&self) -> bool {
         match self {

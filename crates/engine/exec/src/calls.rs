@@ -163,6 +163,7 @@ impl Body for Calling<'_> {
                 .connect(job, files)
                 .await
                 .map_err(|error| JobError::Sink {
+                    unreachable: None,
                     is_retriable: matches!(error, Error::Retry(_)),
                     cause: format!("the function {}: {error}", service.name).into(),
                 });

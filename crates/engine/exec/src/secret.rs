@@ -47,6 +47,12 @@ impl Reference {
         }
     }
 
+    /// True if this machine lacks the secret. A named pipe isn't tried, because a read would empty it.
+    pub fn is_missing(&self, files: &Files) -> bool {
+        !matches!(self, Self::File(path) if is_pipe(&path.to_string_lossy()))
+            && self.read(files).is_err()
+    }
+
     /// Reads the secret from this machine.
     fn read(&self, files: &Files) -> Result<String, SinkError> {
         let failed = |cause: String| SinkError::Secret {

@@ -70,6 +70,8 @@ pub enum ErrorClass {
     Limit,
     Pattern,
     Substring,
+    /// The statement makes a change, but may only read.
+    ReadOnly,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

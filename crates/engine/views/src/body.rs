@@ -17,6 +17,7 @@ use mainstem_dialect::meaning::{Edition, digits};
 use mainstem_jobs::{
     Body, Clock, Job, JobError, JobState, LogTopic, Output, Relay, SamePartitions, Timing,
 };
+use mainstem_plugin::BadRecord;
 use mainstem_protocol::Str;
 use mainstem_registry::{Registry, RegistryError};
 use mainstem_rows::codec;
@@ -355,7 +356,7 @@ impl ViewBody {
                 let origins = self.origins.get(*relation);
                 let record = origins.and_then(|origins| records.get(*origins.get(*row)?));
                 if let Some(record) = record {
-                    output.reject(&record, cause);
+                    output.reject(&record, BadRecord::new(cause));
                 }
             }
         }
@@ -455,7 +456,7 @@ impl Body for ViewBody {
         };
         let stepped = self.pipeline.step(inputs, (clocks, output.room()), state)?;
         self.lost_digits = digits::take_warning().or(self.lost_digits);
-        (output.doubt, output.stored_doubts) = (self.doubt(), self.absent_fields());
+        (output.doubts, output.stored_doubts) = (self.doubts(), self.absent_fields());
         if let (Some(changes), None) = (&stepped.changes, &self.tap) {
             self.write(changes, (records, time), state.threads, output)?;
         }

@@ -27,7 +27,7 @@ pub const LOSS: &str = "loss";
 /// The value of [`crate::config::cluster::BACKUP_VERIFY`] before the last complete read of the backup, and the objects that it has missed.
 pub const VERIFIED: &str = "verified";
 pub const FOUND: &str = "found";
-/// How that text starts if the store has failed.
+/// How that text starts if the store has failed. Nodes of other releases read it, so it must not change.
 pub const UNREAD: &str = "the backup can't be read: ";
 /// The cluster that this one is a drill of.
 pub const DRILL: &str = "drill";
@@ -65,6 +65,8 @@ pub struct BackupStatus {
     pub served: i64,
     pub verified: i64,
     pub found: Option<String>,
+    /// True if the last verification has found nothing but a failure of the store.
+    pub is_unread: bool,
 }
 
 impl BackupStatus {
@@ -105,6 +107,8 @@ impl BackupStatus {
             served: number(SERVED).unwrap_or(0),
             verified: number(VERIFIED).unwrap_or(0),
             found: value(FOUND),
+            // Stored text: the prefix is part of the format.
+            is_unread: value(FOUND).is_some_and(|found| found.starts_with(UNREAD)),
         })
     }
 }

@@ -17,6 +17,8 @@ pub const EXCEPTION: &str = "__connect.errors.exception.class.name";
 pub const MESSAGE: &str = "__connect.errors.exception.message";
 /// Tells a topic from a deleted one with the same name.
 pub const TOPIC_ID: &str = "mainstem.errors.topic.id";
+/// The class of the cause, for programs: `invalid` or `truncate`.
+pub const KIND: &str = "mainstem.errors.kind";
 /// `ID:EPOCH:SEQUENCE`. It is the same in a letter that is written again after a crash.
 pub const PRODUCER: &str = "mainstem.errors.producer";
 

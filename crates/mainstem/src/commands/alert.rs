@@ -121,6 +121,7 @@ pub(super) fn unreadable(url: &Url, error: &reqwest::Error) -> Failure {
         Some(hint) => Failure::with_hint(message, hint),
         None if error.status() == Some(reqwest::StatusCode::SERVICE_UNAVAILABLE) => {
             Failure::Unreachable {
+                address: None,
                 message,
                 hint: format!(
                     "its node doesn't serve, and {place}/readyz says why   ·   name another with --console-url"
@@ -128,6 +129,7 @@ pub(super) fn unreadable(url: &Url, error: &reqwest::Error) -> Failure {
             }
         }
         None => Failure::Unreachable {
+            address: None,
             message,
             hint: "name it with --console-url   ·   or check once without it: mainstem doctor"
                 .to_owned(),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use mainstem_client::when::{now_ms, rfc3339};
 use mainstem_client::{ClientError, Cluster, ConfigChange, ConfigTarget};
 use mainstem_metadata::PrivateResource;
-use mainstem_metadata::backup::{BackupStatus, STATE, UNREAD};
+use mainstem_metadata::backup::{BackupStatus, STATE};
 use mainstem_metadata::config::cluster::{BACKUP_REQUEST, BACKUP_VERIFY};
 use mainstem_protocol::ErrorCode;
 use serde_json::json;
@@ -134,7 +134,7 @@ async fn verify(
             );
             return Ok(());
         };
-        if loss.starts_with(UNREAD) {
+        if last.is_unread {
             return Err(Failure::with_hint(
                 loss,
                 "fix the cause, and run this again",

@@ -61,6 +61,7 @@ pub(super) async fn using(
     }
     command(&global).await.map_err(|failure| match failure {
         Failure::Unreachable { message, .. } if is_unknown => Failure::Unreachable {
+            address: None,
             message,
             hint: unknown(need.0),
         },

@@ -160,6 +160,7 @@ impl From<MirrorError> for Failure {
         match error {
             MirrorError::Here(error) => error.into(),
             MirrorError::Source(error) if error.is_retriable() => Self::Unreachable {
+address: None,
                 message,
                 hint: "check --from, and that this machine reaches the addresses that the source advertises".to_owned(),
             },

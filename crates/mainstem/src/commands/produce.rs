@@ -9,7 +9,7 @@ use mainstem_terminal::produce::{InputSource, Pass, Sender, progress};
 #[cfg(feature = "products")]
 use mainstem_terminal::produce::{SchemaEncoder, SchemaTarget, printed};
 use mainstem_terminal::streams::stderr_is_terminal;
-use mainstem_terminal::{ChunkConverter, InputFormat, ProduceOptions};
+use mainstem_terminal::{ChunkConverter, InputFormat, ProduceOptions, TerminalError};
 
 use super::connect;
 use crate::cli::{Global, ProduceCommand};
@@ -120,7 +120,7 @@ async fn read_all(
         let mut converter = ChunkConverter::new(options)?;
         let before = sender.done;
         let read = sender.read(source, &mut converter, pass).await;
-        read.map_err(|failure| blame(source, failure.into(), converter.input))?;
+        read.map_err(|failure| blame(source, failure, converter.input))?;
         if sender.done == before && source.is_file() && pass != Pass::SendChecked {
             sender.warn(&source.about("the file has no records"));
         }
@@ -129,15 +129,12 @@ async fn read_all(
 }
 
 /// Names the file in a failure. Binary files have rows in place of lines.
-fn blame(source: &InputSource, mut failure: Failure, format: InputFormat) -> Failure {
+fn blame(source: &InputSource, error: TerminalError, format: InputFormat) -> Failure {
+    let mut failure = Failure::from(error.counting(match format {
+        InputFormat::Parquet | InputFormat::Avro | InputFormat::Xlsx => "row",
+        _ => "line",
+    }));
     if let Failure::No { message, .. } | Failure::Use { message, .. } = &mut failure {
-        if matches!(
-            format,
-            InputFormat::Parquet | InputFormat::Avro | InputFormat::Xlsx
-        ) && message.starts_with("line ")
-        {
-            *message = message.replacen("line", "row", 1);
-        }
         *message = source.about(message);
     }
     failure

@@ -86,6 +86,7 @@ pub(crate) async fn run(global: &Global, options: &ReconcileOptions) -> Result<(
         (true, _) => Err(Failure::Different),
         (false, []) => Ok(()),
         (false, _) => Err(Failure::Unreachable {
+            address: None,
             message: format!("the result is inconclusive for {}", unknown.join(", ")),
             hint: "read what can be compared: docs/reconcile.md".to_owned(),
         }),
@@ -108,6 +109,7 @@ async fn refuse_in_drill(global: &Global) -> Result<(), Failure> {
 pub(super) fn cant_tell(failure: Failure) -> Failure {
     match failure {
         Failure::No { message, hint } => Failure::Unreachable {
+            address: None,
             message,
             hint: hint.unwrap_or_else(|| "nothing was compared".to_owned()),
         },

@@ -107,6 +107,7 @@ impl From<ClientError> for Failure {
                 Self::usage(message, "check --registry-url and MAINSTEM_REGISTRY_URL")
             }
             ClientError::Unreachable { .. } => Self::Unreachable {
+address: None,
                 message,
                 hint:
                     "start a node: mainstem server   ·   use another registry: --registry-url URL   ·   a secured node needs https:// and --ca FILE"

@@ -58,6 +58,7 @@ pub(crate) fn wrong_usage(error: &clap::Error) -> ExitCode {
     logging::start(LogFormat::Json);
     let text = error.render().to_string();
     let message = text.split("\n\n").next().unwrap_or_default();
+    // Foreign text: clap starts its messages like this.
     let message = message.strip_prefix("error: ").unwrap_or(message);
     Failure::usage(message, "see what it takes: mainstem server --help").log()
 }

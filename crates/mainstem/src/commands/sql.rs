@@ -339,6 +339,7 @@ pub(super) fn failure(error: &SqlError, text: &str) -> Failure {
     }
     match (error.cluster, error.hint.clone()) {
         (Some(Unavailable::Unreachable), _) => Failure::Unreachable {
+            address: None,
             message,
             hint: "start a node: mainstem server".to_owned(),
         },

@@ -124,6 +124,7 @@ fn failure(error: VerifyError) -> Failure {
         VerifyError::Request(error) => error.into(),
         VerifyError::Transactions(_) => Failure::no(error.to_string()),
         VerifyError::Unresponsive => Failure::Unreachable {
+            address: None,
             message: error.to_string(),
             hint: "the node may be overloaded or stopping: try again, or read its log".to_owned(),
         },

@@ -37,7 +37,7 @@ impl Body for Counts {
         for record in records.to_vec() {
             let key = record.key.clone().unwrap_or_default();
             if record.value.as_ref().is_none_or(Bytes::is_empty) {
-                output.reject(&record.borrowed(), "empty");
+                output.reject(&record.borrowed(), mainstem_jobs::BadRecord::new("empty"));
                 continue;
             }
             let count = number(state.get(&key)).unwrap_or(0) + 1;

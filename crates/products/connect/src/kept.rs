@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use mainstem_access::{Caller, Permissions};
 use mainstem_jobs::redrive::RedriveProgress;
 use mainstem_plugin::Properties;
+use mainstem_problem::Problem;
 use mainstem_stdx::lock;
 
 use crate::captures::Capture;
@@ -66,6 +67,7 @@ pub struct KeptTask {
     pub state: KeptState,
     /// Why it has failed or retries, or its warning.
     pub trace: Option<String>,
+    pub problems: Vec<Problem>,
     pub metrics: TaskMetrics,
 }
 
@@ -232,6 +234,7 @@ impl DeclaredConnectors {
                     State::Unassigned | State::Restarting => KeptState::Starting,
                 },
                 trace: report.trace,
+                problems: report.problems,
                 metrics,
             })
         };

@@ -29,6 +29,7 @@ use mainstem_access::{Denied, Permissions};
 use mainstem_jobs::limits::IDLE_WAIT;
 use mainstem_jobs::{JobError, JobLog, JobStatus, LogError, Retry};
 use mainstem_plugin::{Context, Direction, Error, Files, TopicDrift};
+use mainstem_problem::{Problem, ProblemKind, Subject};
 use mainstem_protocol::Str;
 use mainstem_stdx::lock;
 
@@ -75,6 +76,11 @@ impl From<JobError> for TaskError {
             JobError::TakenOver { .. } => Error::Fenced.into(),
             // The loop of the task sees that it is stopped.
             JobError::Stopped => Error::retry(error).into(),
+            JobError::Sink {
+                unreachable: address @ Some(_),
+                cause,
+                is_retriable: true,
+            } => Error::retry_at(address, cause).into(),
             error if error.is_retriable() => Error::retry(error).into(),
             error => Error::fatal(error).into(),
         }
@@ -82,6 +88,17 @@ impl From<JobError> for TaskError {
 }
 
 impl TaskError {
+    /// The problem of a task that starts again after this error.
+    fn interruption(&self) -> Problem {
+        let (kind, address) = match self {
+            Self::Log(error) => (error.problem_kind(), None),
+            Self::Configs(_) => (ProblemKind::ClusterUnavailable, None),
+            Self::Plugin(error) => (ProblemKind::Unavailable, error.unreachable()),
+            _ => (ProblemKind::Unavailable, None),
+        };
+        Problem::new(kind, self.to_string()).about(address.map(Subject::system))
+    }
+
     fn is_retriable(&self) -> bool {
         match self {
             Self::Log(error) => error.is_retriable(),
@@ -100,7 +117,7 @@ impl TaskError {
 pub(crate) struct Notes {
     /// The topics that were used since the worker last took them, and when.
     pub(crate) topics: BTreeMap<Str, i64>,
-    pub(crate) warning: Option<String>,
+    pub(crate) warning: Option<Problem>,
     /// The drifts that readers were told of.
     pub(crate) drifts: Vec<TopicDrift>,
     /// See [`mainstem_plugin::Source::snapshot_progress`].
@@ -169,7 +186,8 @@ impl Task {
             {
                 return Err(TaskError::GaveUp(Box::new(error)));
             }
-            retry.pause(log, &self.describe(&error)).await;
+            let problem = error.interruption().hiding(&|it| self.describe(&it));
+            retry.pause(log, problem).await;
         }
         Ok(())
     }

@@ -160,6 +160,7 @@ fn describe(job: WatchedJob, rates: [Option<f64>; 4], at_ms: i64) -> Job {
             waiting: None,
         },
         problem: report.and_then(|report| report.problem.clone()),
+        problems: report.map(|it| it.problems.clone()).unwrap_or_default(),
         reconciled: report
             .and_then(|report| report.reconciled.clone())
             .map(Into::into),

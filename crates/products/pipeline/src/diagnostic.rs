@@ -65,6 +65,9 @@ pub struct Diagnostic {
     pub remedy: String,
     /// The text of the line.
     pub source: Option<String>,
+    /// True if the problem is a secret in plain text.
+    #[serde(skip)]
+    pub(crate) is_secret: bool,
 }
 
 impl Diagnostic {
@@ -77,6 +80,7 @@ impl Diagnostic {
             reason: None,
             remedy: remedy.into(),
             source: None,
+            is_secret: false,
         }
     }
 }
@@ -121,14 +125,13 @@ impl Diagnostics {
     /// Hides secrets that a variable or an alias carried to other places.
     pub(crate) fn without(mut self, found: &secrets::Found) -> Self {
         // Another problem of the same line could quote a part of the secret.
-        let is_secret = |problem: &Diagnostic| problem.message == secrets::PROBLEM;
-        let secret = self.iter().filter(|problem| is_secret(problem));
+        let secret = self.iter().filter(|problem| problem.is_secret);
         let places: BTreeSet<_> = secret.map(|problem| problem.place.clone()).collect();
         self.0
-            .retain(|problem| is_secret(problem) || !places.contains(&problem.place));
+            .retain(|problem| problem.is_secret || !places.contains(&problem.place));
         let hide = found.hider();
         for problem in &mut self.0 {
-            if !is_secret(problem) {
+            if !problem.is_secret {
                 problem.message = hide(&problem.message);
             }
             problem.source = problem.source.as_deref().map(&hide);

@@ -172,6 +172,7 @@ impl LintRule {
         let level = *switch.unwrap_or(&self.level);
         let finding = (self.check)(subject).filter(|_| level != Level::Off)?;
         Some(Diagnostic {
+            is_secret: false,
             level,
             rule: Some(self.name),
             reason: Some(self.reason),

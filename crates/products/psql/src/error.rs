@@ -126,6 +126,7 @@ impl From<SqlError> for PsqlError {
 fn code_of(fault: ErrorClass) -> Option<&'static str> {
     Some(match fault {
         ErrorClass::Other | ErrorClass::TooDeep => return None,
+        ErrorClass::ReadOnly => "25006",
         ErrorClass::Syntax => "42601",
         ErrorClass::Unsupported => "0A000",
         ErrorClass::NoSchema => "3F000",

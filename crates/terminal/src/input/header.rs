@@ -88,7 +88,7 @@ impl Header {
         let cause = format!("column {column} has no name, but a value in line {line}");
         Err(match self.title(line) {
             Some((title, hint)) => {
-                TerminalError::with_hint(format!("line {title} isn't the header: {cause}"), hint)
+                TerminalError::at_line(title, format!(" isn't the header: {cause}"), hint)
             }
             None => TerminalError::with_hint(cause, "give the column a name"),
         })
@@ -102,13 +102,13 @@ impl Header {
         } else {
             "--columns"
         };
-        let message = format!("line {line} has {found}, but {names} has {expected}");
+        let message = format!(" has {found}, but {names} has {expected}");
         let hint = match (cells.count() > expected, self.title(line)) {
             (true, Some((title, hint))) if expected == 1 => {
-                let message = format!(
-                    "line {title} isn't the header: it has 1 cell, but line {line} has {found}"
-                );
-                return TerminalError::with_hint(
+                let message =
+                    format!(" isn't the header: it has 1 cell, but line {line} has {found}");
+                return TerminalError::at_line(
+                    title,
                     message,
                     format!("{hint}   ·   a cell with {delimiter} needs \"quotes\""),
                 );
@@ -121,7 +121,7 @@ impl Header {
                 "remove a line that isn't a row; a cell with a line break needs \"quotes\"   ·   if the delimiter isn't {delimiter}: --delimiter"
             ),
         };
-        TerminalError::with_hint(message, hint)
+        TerminalError::at_line(line, message, hint)
     }
 
     /// The header's line and a hint, if `line` is near enough to be the real header.

@@ -119,16 +119,18 @@ impl Json {
 /// The key in a field: the content of a string, or the text of any other value. Null means no key.
 fn key_of(value: &str, field: &str, line: u64) -> Result<Option<Vec<u8>>, TerminalError> {
     let Ok(Fields(fields)) = serde_json::from_str(value) else {
-        return Err(TerminalError::with_hint(
-            format!("line {line} is not an object, so it has no field {field:?}"),
+        return Err(TerminalError::at_line(
+            line,
+            format!(" is not an object, so it has no field {field:?}"),
             "leave --key out for values without keys",
         ));
     };
     // If two fields have the same name, JSON readers use the last one.
     let Some((_, value)) = fields.iter().rev().find(|(name, _)| name == field) else {
         let names: Vec<&str> = fields.iter().map(|(name, _)| name.as_ref()).collect();
-        return Err(TerminalError::with_hint(
-            format!("line {line} has no field {field:?}"),
+        return Err(TerminalError::at_line(
+            line,
+            format!(" has no field {field:?}"),
             format!("its fields are {}", names.join(", ")),
         ));
     };

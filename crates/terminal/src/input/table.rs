@@ -312,8 +312,9 @@ fn not_a_number(line: u64, column: &str, cell: &str) -> TerminalError {
         () => as_text,
     };
     let cell = shown(cell);
-    TerminalError::with_hint(
-        format!("line {line}: column {column:?} holds numbers, but here it is {cell}"),
+    TerminalError::at_line(
+        line,
+        format!(": column {column:?} holds numbers, but here it is {cell}"),
         hint,
     )
 }

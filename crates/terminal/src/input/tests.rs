@@ -60,12 +60,14 @@ fn outcome(arguments: &str, input: impl Read) -> Outcome {
     };
     let found = out.records.into_iter();
     let found = found.map(|record| (record.key.map(text), record.value.map(text)));
-    let error = converted.err().map(|mistake| match mistake {
-        TerminalError::No { message, hint } => (message, hint.unwrap_or_default()),
-        TerminalError::Use { message, hint } => (message, hint),
-        TerminalError::System(error) => (error.to_string(), String::new()),
-        other => panic!("no input causes {other:?}"),
-    });
+    let error = converted
+        .err()
+        .map(|mistake| match mistake.counting("line") {
+            TerminalError::No { message, hint } => (message, hint.unwrap_or_default()),
+            TerminalError::Use { message, hint } => (message, hint),
+            TerminalError::System(error) => (error.to_string(), String::new()),
+            other => panic!("no input causes {other:?}"),
+        });
     Outcome {
         found: found.collect(),
         warnings: out.warnings,

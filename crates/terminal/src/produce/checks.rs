@@ -11,8 +11,9 @@ impl Sender<'_> {
             .check(record, self.outgoing.headers_of(&own_headers))?;
         if self.needs_keys && record.key.is_none() {
             let (line, topic) = (record.line, &self.options.topic);
-            return Err(TerminalError::with_hint(
-                format!("line {line} has no key, but topic {topic} is compacted"),
+            return Err(TerminalError::at_line(
+                line,
+                format!(" has no key, but topic {topic} is compacted"),
                 "give each record a key, with --key FIELD or --key-separator TEXT",
             ));
         }
@@ -24,10 +25,9 @@ impl Sender<'_> {
         match (kept, self.partitions.unwrap_or(1)) {
             (Some(original), count) if !(0..count).contains(&original.partition) => {
                 let (line, topic, index) = (record.line, &self.options.topic, original.partition);
-                Err(TerminalError::with_hint(
-                    format!(
-                        "line {line} is from partition {index}, which topic {topic} doesn't have"
-                    ),
+                Err(TerminalError::at_line(
+                    line,
+                    format!(" is from partition {index}, which topic {topic} doesn't have"),
                     "create or alter the topic with --partitions N   ·   or leave out --keep-partitions",
                 ))
             }
@@ -54,15 +54,14 @@ impl Sender<'_> {
         if Some(timestamp) >= self.expires_before {
             return Ok(());
         }
-        let message = format!(
-            "line {line} is older than the retention of topic {topic}, so it may be deleted at once"
-        );
+        let message =
+            format!(" is older than the retention of topic {topic}, so it may be deleted at once");
         let hint = format!("to keep it: mainstem topic alter {topic} --retention forever");
         if self.replacement.is_some() {
-            return Err(TerminalError::with_hint(message, hint));
+            return Err(TerminalError::at_line(line, message, hint));
         }
         self.expires_before = Some(i64::MIN);
-        self.warn(&format!("{message}\n  {hint}"));
+        self.warn(&format!("line {line}{message}\n  {hint}"));
         Ok(())
     }
 }

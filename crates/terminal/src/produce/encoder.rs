@@ -151,8 +151,9 @@ impl SchemaTarget {
 
     fn failure(&self, line: u64, violation: &Violation) -> TerminalError {
         let Self { part, id, .. } = self;
-        TerminalError::with_hint(
-            format!("line {line}: the {part} doesn't match schema {id}: {violation}"),
+        TerminalError::at_line(
+            line,
+            format!(": the {part} doesn't match schema {id}: {violation}"),
             format!("see the schema: mainstem schema get --id {id}"),
         )
     }

@@ -116,7 +116,7 @@ impl SizeLimit {
             }
         };
         let code = ErrorCode::MessageTooLarge;
-        let message = format!("line {line} is too large for topic {topic}: {size_text} [{code}]");
-        TerminalError::with_hint(message, hint)
+        let message = format!(" is too large for topic {topic}: {size_text} [{code}]");
+        TerminalError::at_line(line, message, hint)
     }
 }

@@ -13,11 +13,12 @@ use crate::limits::DRY_RUN_BATCH_BYTES;
 use crate::topics::existing_topic;
 use crate::words::{counted, quoted};
 
-/// The number of the topic's partitions. Tells the user if this created the topic.
+/// The number of the topic's partitions. Tells the user if this created the topic. `advise` gets the notes that name commands.
 pub async fn find_or_create(
     cluster: &Cluster,
     topic: &str,
     mut tell: impl FnMut(&str),
+    mut advise: impl FnMut(&str),
 ) -> Result<i32, TerminalError> {
     if let Some(found) = cluster.find_topic(topic).await? {
         return Ok(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX));
@@ -30,7 +31,7 @@ pub async fn find_or_create(
             let kept = property(cluster, topic, "retention.ms").await;
             if let Some(ms @ 0..) = kept.and_then(|it| it.parse().ok()) {
                 let span = when::span(ms).replace(" d", " days");
-                tell(&format!(
+                advise(&format!(
                     "it keeps records for {span}; to keep them forever: mainstem topic alter {topic} --retention forever"
                 ));
             }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mainstem_plugin::{Datum, Field, Kind, Record, Schema, TopicDrift, Value};
+use mainstem_plugin::{Datum, DriftKind, Field, Kind, Record, Schema, TopicDrift, Value};
 
 use super::lost_values::text;
 use super::rules::Rules;
@@ -59,6 +59,7 @@ pub const OTHER_KEY: &str =
 pub fn without_table(topic: String) -> TopicDrift {
     TopicDrift {
         topic,
+        kinds: vec![DriftKind::Rows],
         cause: "the table was dropped, renamed or left out".to_owned(),
         version: 0,
         is_final: true,

@@ -14,6 +14,7 @@
 mod merger;
 mod plan;
 mod signal;
+mod skipped;
 #[cfg(test)]
 mod tests;
 mod window;
@@ -172,7 +173,7 @@ impl Incremental {
 
     pub fn warnings(&self) -> Vec<String> {
         let (plan, since) = &self.reported;
-        let mut warnings = Vec::from_iter(plan.warnings());
+        let mut warnings = Vec::from_iter(plan.skipped.warnings());
         if plan.is_running() && self.is_read_only {
             warnings.push(format!(
                 "the incremental snapshot waits: {}",

@@ -69,7 +69,7 @@ impl Encoder {
                     .fields()
                     .find(|(name, it)| !it.value.is_null() && !is_known(name))
                 {
-                    return Err(BadRecord(format!("its tuple has no element {name:?}")));
+                    return Err(BadRecord::new(format!("its tuple has no element {name:?}")));
                 }
                 for (name, of) in elements {
                     self.write(of, typed.field(name).unwrap_or(Typed::NULL), out)?;
@@ -83,7 +83,7 @@ impl Encoder {
             _ => {
                 let cell = meaning(kind, typed).cell(typed)?;
                 let refusal = || {
-                    BadRecord(format!(
+                    BadRecord::new(format!(
                         "it can't hold {:.60} unchanged; convert the value, or widen the column",
                         format!("{:?}", cell.to_string())
                     ))

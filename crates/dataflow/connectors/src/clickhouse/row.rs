@@ -32,11 +32,11 @@ impl<'a> Row<'a> {
             return Ok((!value.value.is_null()).then(row));
         }
         value = columns::unwrap_envelope(value)?.ok_or_else(|| {
-            BadRecord::new("the change event truncates its table; do that in ClickHouse")
+            BadRecord::truncate("the change event truncates its table; do that in ClickHouse")
         })?;
         let (mut fields, record_key) = (Vec::from_iter(value.fields()), Typed::of(&record.key));
         if let Some((name, _)) = fields.iter().find(|(_, it)| UNSENT.matches(it.value)) {
-            return Err(BadRecord(format!(
+            return Err(BadRecord::new(format!(
                 "the database didn't send {name}; give its table REPLICA IDENTITY FULL"
             )));
         }
@@ -60,7 +60,7 @@ impl<'a> Row<'a> {
                 Some(_) if own.is_some() => {}
                 Some(part) => fields.push((name, part)),
                 None => {
-                    return Err(BadRecord(format!(
+                    return Err(BadRecord::new(format!(
                         "the field {name} of the key is missing or null"
                     )));
                 }

@@ -313,7 +313,7 @@ impl Table {
         for (name, value) in &row.fields {
             match self.by_name.get(*name) {
                 Some(at) if own.0.contains(&Some(*at)) => {
-                    return Err(BadRecord(format!(
+                    return Err(BadRecord::new(format!(
                         "the sink fills the column {name} itself; rename the field"
                     )));
                 }
@@ -321,14 +321,14 @@ impl Table {
                 // A field without a type, such as an empty array, gets no column.
                 None if columns::data_type(*value).is_none() || value.value.is_null() => {}
                 None => {
-                    return Err(BadRecord(format!(
+                    return Err(BadRecord::new(format!(
                         "table {table} has no column {name:?}; add it, set auto.evolve=true, or drop the field with the transform ReplaceField"
                     )));
                 }
             }
         }
         if row.is_deleted && deleted.is_none() {
-            return Err(BadRecord(format!(
+            return Err(BadRecord::new(format!(
                 "table {table} can't delete a row; its engine needs a second column, as in ReplacingMergeTree({VERSION}, {DELETED})"
             )));
         }
@@ -349,7 +349,7 @@ impl Table {
                 Some(it) => it,
             };
             let refuse = |why: &dyn std::fmt::Display| {
-                BadRecord(format!(
+                BadRecord::new(format!(
                     "column {:?} of table {table} is {}, and {why}",
                     column.name, column.type_name
                 ))
@@ -367,7 +367,7 @@ impl Table {
             cells.ends.push(cells.bytes.len());
         }
         match cells.columns.is_empty() {
-            true => Err(BadRecord(format!(
+            true => Err(BadRecord::new(format!(
                 "no field of the record is a column of table {table}"
             ))),
             false => Ok(cells),

@@ -282,7 +282,7 @@ impl Filler<'_> {
             let cause = match convert(meaning, slot.typed) {
                 Ok(Some(value)) => return Some(value),
                 Ok(None) => misfit(field),
-                Err(BadRecord(cause)) => cause,
+                Err(BadRecord { cause, .. }) => cause,
             };
             self.refuse(slot, field.name(), &cause);
             None
@@ -368,7 +368,7 @@ impl Filler<'_> {
 
     fn refuse(&mut self, slot: &Slot<'_>, field: &str, cause: &str) {
         let first = self.refused.entry(slot.row);
-        first.or_insert_with(|| BadRecord(format!("field \"{field}\": {cause}")));
+        first.or_insert_with(|| BadRecord::new(format!("field \"{field}\": {cause}")));
     }
 }
 

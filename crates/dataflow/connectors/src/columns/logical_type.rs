@@ -293,5 +293,5 @@ fn narrow(number: i64) -> Result<i32, BadRecord> {
 }
 
 fn out_of_range(number: i64) -> BadRecord {
-    BadRecord(format!("{number} is out of range for its type"))
+    BadRecord::new(format!("{number} is out of range for its type"))
 }

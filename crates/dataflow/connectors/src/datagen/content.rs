@@ -72,7 +72,7 @@ impl Content {
         schema: Option<&str>,
         usual_key: &str,
     ) -> Result<Self, InvalidOption> {
-        let invalid = |cause: BadRecord| InvalidOption::new(option, cause.0);
+        let invalid = |cause: BadRecord| InvalidOption::new(option, cause.cause);
         let maker = match schema {
             Some(text) => Maker::of_schema(config, text).map_err(invalid)?,
             None => Maker::Shop(Events::new(config)),
@@ -105,7 +105,7 @@ impl Content {
 impl Maker {
     fn of_schema(config: &Config, text: &str) -> Result<Self, BadRecord> {
         if text.len() > SCHEMA_BYTES_MAX {
-            return Err(BadRecord(format!(
+            return Err(BadRecord::new(format!(
                 "the schema has more than {SCHEMA_BYTES_MAX} bytes"
             )));
         }

@@ -153,7 +153,7 @@ impl Encoder {
             other => other.as_int(),
         });
         version.filter(|version| *version >= 0).ok_or_else(|| {
-            BadRecord(format!(
+            BadRecord::new(format!(
                 "the header {name} must hold the version, a whole number of at least 0"
             ))
         })
@@ -169,7 +169,7 @@ fn id_of(key: Datum) -> Result<String, BadRecord> {
     let id = String::from_utf8(text::of_key(key)?).ok();
     id.filter(|id| (1..=ID_BYTES_MAX).contains(&id.len()))
         .ok_or_else(|| {
-            BadRecord(format!(
+            BadRecord::new(format!(
                 "the key is the document's id, so it must be 1 to {ID_BYTES_MAX} bytes of UTF-8"
             ))
         })

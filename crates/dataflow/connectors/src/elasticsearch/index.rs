@@ -146,6 +146,7 @@ impl Index {
             body["mappings"]["_meta"][TOPIC_IDS][&**topic] = json!(**id);
         }
         match client.put(&self.name, &body).await {
+            // Foreign text: the reason starts with Elasticsearch's type of the error.
             Err(SearchError::Status { reason, .. })
                 if reason.starts_with("resource_already_exists") =>
             {

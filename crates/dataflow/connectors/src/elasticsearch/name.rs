@@ -20,7 +20,7 @@ pub fn of(topic: &str) -> Result<Arc<str>, BadRecord> {
             .all(|letter| letter.is_alphanumeric() || "._-".contains(letter));
     match is_valid {
         true => Ok(name.into()),
-        false => Err(BadRecord(format!(
+        false => Err(BadRecord::new(format!(
             "\"{topic}\" can't name an index; rename it with the transform RegexRouter"
         ))),
     }

@@ -35,7 +35,7 @@ fn transcript() {
                         lines
                     }
                     Ok(None) => "skipped".to_owned(),
-                    Err(cause) => cause.0,
+                    Err(cause) => cause.cause,
                 }
             }
             ["respond", status, ref items @ ..] => respond(&mut bulk, status, items),

@@ -165,7 +165,7 @@ impl Encoder {
         };
         match self.template.fill(&segment(topic.as_bytes())?, &key) {
             url if url.len() <= URL_BYTES_MAX => Ok(url),
-            _ => Err(BadRecord(format!(
+            _ => Err(BadRecord::new(format!(
                 "the URL is longer than {URL_BYTES_MAX} bytes"
             ))),
         }

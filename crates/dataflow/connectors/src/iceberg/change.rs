@@ -94,7 +94,7 @@ impl Change {
             .iter()
             .find(|name| self.id(name, id_columns).is_none())
         {
-            Some(name) => Err(BadRecord(format!(
+            Some(name) => Err(BadRecord::new(format!(
                 "the id column \"{name}\" has a value neither in the row nor in the record's key"
             ))),
             None => Ok(()),

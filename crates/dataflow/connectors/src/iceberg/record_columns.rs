@@ -77,7 +77,7 @@ impl RecordColumns {
             .fields()
             .find(|(name, _)| name.starts_with('_') && self.added.index_of(name).is_some())
         {
-            return Err(BadRecord(format!(
+            return Err(BadRecord::new(format!(
                 "the value has a field {name}, but that column describes the record; rename it with the transform ReplaceField"
             )));
         }

@@ -31,7 +31,8 @@ impl Routes {
     pub(super) fn read(config: &Config) -> Result<Self, InvalidOption> {
         let (tables, field) = (config.list(TABLES), config.text(FIELD).to_owned());
         for table in &tables {
-            check_name(table).map_err(|BadRecord(cause)| InvalidOption::new(TABLES, cause))?;
+            check_name(table)
+                .map_err(|BadRecord { cause, .. }| InvalidOption::new(TABLES, cause))?;
         }
         let is_dynamic = config.boolean("iceberg.tables.dynamic-enabled");
         if is_dynamic != tables.is_empty() {
@@ -152,7 +153,7 @@ fn check_name(name: &str) -> Result<(), BadRecord> {
     if name.len() <= NAME_BYTES_MAX && name.contains('.') && name.split('.').all(is_word) {
         return Ok(());
     }
-    Err(BadRecord(format!(
+    Err(BadRecord::new(format!(
         "\"{name:.80}\" isn't a table; expected NAMESPACE.TABLE with letters, digits, _ and -"
     )))
 }

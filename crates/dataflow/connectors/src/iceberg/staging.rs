@@ -147,7 +147,7 @@ impl Staging {
         refused: impl IntoIterator<Item = (usize, BadRecord)>,
     ) {
         for (at, cause) in refused {
-            let cause = BadRecord(format!("table {}: {cause}", routed.name));
+            let cause = BadRecord::new(format!("table {}: {cause}", routed.name));
             self.refused.push((routed.indexes[at], cause));
         }
     }

@@ -45,7 +45,7 @@ pub(super) fn admitted(
         return Ok(all);
     };
     let refusal = |cause: &Misnamed| {
-        BadRecord(format!(
+        BadRecord::new(format!(
             "{cause}; rename or drop the field with the transform ReplaceField"
         ))
     };

@@ -69,7 +69,10 @@ impl Class {
     }
 
     pub(super) fn refusal(self, cause: &BadRecord) -> BadRecord {
-        BadRecord(self.reword(&cause.0))
+        BadRecord {
+            kind: cause.kind,
+            cause: self.reword(&cause.cause),
+        }
     }
 
     pub(super) fn failure(self, error: mainstem_sinks::SinkError) -> Error {

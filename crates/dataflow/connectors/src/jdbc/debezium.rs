@@ -158,7 +158,7 @@ pub(super) fn table_name(format: &str, topic: &str, event: Typed<'_>) -> Result<
             .and_then(|source| source.field(field)?.value.as_str());
         // A dot would let the record choose another schema or database.
         let Some(value) = value.filter(|value| !value.contains('.')) else {
-            return Err(BadRecord(format!(
+            return Err(BadRecord::new(format!(
                 "the name of the table needs a text without dots in source.{field}, and the record has none"
             )));
         };

@@ -181,7 +181,7 @@ impl Mapper {
         record: &Record,
     ) -> Result<RowChange<'static>, BadRecord> {
         if !self.settings.may_truncate {
-            return Err(BadRecord::new(
+            return Err(BadRecord::truncate(
                 "the change event truncates the table; set truncate.enabled=true, or keep the rows with skipped.operations=t on its source",
             ));
         }
@@ -191,7 +191,7 @@ impl Mapper {
         let writers =
             inputs.filter(|(topic, _)| has_one_table || **topic == *origin.partition.topic);
         if writers.count() > 1 {
-            return Err(BadRecord::new(columns::UNORDERED_TRUNCATE));
+            return Err(BadRecord::truncate(columns::UNORDERED_TRUNCATE));
         }
         let parts = Parts {
             topic: &record.topic,

@@ -137,7 +137,7 @@ impl Shape {
                 }
                 _ => column.reading.cell(typed),
             };
-            let named = |cause| BadRecord(format!("field \"{}\": {cause}", column.name));
+            let named = |cause| BadRecord::new(format!("field \"{}\": {cause}", column.name));
             cells.push(cell.map_err(named)?.into_owned());
         }
         Ok(cells)
@@ -213,7 +213,7 @@ fn pick<'a>(
         names.into_iter().map(
             |name| match from.fields().position(|(other, _)| other == name) {
                 Some(at) => Ok((name, source(at))),
-                None => Err(BadRecord(format!(
+                None => Err(BadRecord::new(format!(
                     "the record has no field \"{name}\"; check pk.fields and pk.mode"
                 ))),
             },

@@ -101,7 +101,7 @@ async fn a_truncate_needs_one_partition() {
     second.index = 1;
     sink.claim(&[second.into()]).await.unwrap();
     let refused = sink.put(fixtures::origin(0), record("null={@'op':'t'}"));
-    assert!(refused.unwrap_err().0.contains("several partitions"));
+    assert!(refused.unwrap_err().cause.contains("several partitions"));
 }
 
 #[tokio::test]

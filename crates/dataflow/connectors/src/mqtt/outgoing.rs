@@ -51,7 +51,7 @@ impl Outgoing {
     pub fn new(config: &Config) -> Result<Self, InvalidOption> {
         let template = Template::new(config, "mqtt.topic")?;
         check_topic(&template.fill("a", "a"))
-            .map_err(|cause| InvalidOption::new("mqtt.topic", cause.0))?;
+            .map_err(|cause| InvalidOption::new("mqtt.topic", cause.cause))?;
         Ok(Self {
             template,
             is_key_the_topic: config.text("mqtt.topic") == KEY,
@@ -81,7 +81,7 @@ impl Outgoing {
         };
         let (bytes, limit) = (message.size(), self.packet_bytes_max);
         if bytes > limit {
-            return Err(BadRecord(format!(
+            return Err(BadRecord::new(format!(
                 "the message is too large: it has {bytes} bytes, and the limit for this MQTT server is {limit}"
             )));
         }
@@ -166,7 +166,7 @@ impl Outgoing {
             let cause = format!(
                 "the MQTT server {symptom}, each of the {STRIKES_MAX} times that it got this message; check its log, its limits for topics and sizes, and the user's permissions"
             );
-            self.refused.push((message.origin, BadRecord(cause)));
+            self.refused.push((message.origin, BadRecord::new(cause)));
         }
     }
 
@@ -211,7 +211,7 @@ impl Outgoing {
         };
         self.refused.push((
             message.origin,
-            BadRecord(format!("the MQTT server refuses the message: {cause}")),
+            BadRecord::new(format!("the MQTT server refuses the message: {cause}")),
         ));
         Ok(None)
     }
@@ -220,7 +220,7 @@ impl Outgoing {
 fn check_topic(topic: &str) -> Result<(), BadRecord> {
     match !topic.is_empty() && config::is_text(topic) && rumqttc::valid_topic(topic) {
         true => Ok(()),
-        false => Err(BadRecord(format!(
+        false => Err(BadRecord::new(format!(
             "an MQTT topic has 1 to {TEXT_BYTES_MAX} bytes, and no +, # or control character"
         ))),
     }

@@ -6,9 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mainstem_plugin::DriftKind;
+
 use tokio::time::{Instant, timeout};
 
-use super::ddl::{self, CASCADES, TableDef, TableId};
+use super::ddl::{self, TableDef, TableId};
+use super::drifts::Drift;
 use super::error::{CaptureError, Result, code};
 use super::history::History;
 use super::limits::{AUDIT_PERIOD, AUDIT_TIME, SILENCE_MAX};
@@ -91,11 +94,11 @@ impl Audit {
             let ours = history.catalog.tables.get(&id).filter(|_| is_settled);
             let difference = ours.and_then(|ours| match &theirs {
                 Some(theirs) => ours.difference(theirs),
-                None => Some("no such table".to_owned()),
+                None => Some((DriftKind::Rows, "no such table".to_owned())),
             });
-            if let Some(what) = difference {
+            if let Some((kind, what)) = difference {
                 let cause = format!("the server has {what}, and the binlog doesn't explain that");
-                history.drift(id, cause);
+                history.drift(id, Drift::new(kind, cause));
             }
         }
     }
@@ -134,7 +137,7 @@ impl Audit {
             let problem = match session.row(&query).await {
                 Ok([_, sql]) => {
                     if catalog.has_cascade(&sql) {
-                        history.drift(&id, CASCADES);
+                        history.drift(&id, Drift::cascades());
                     }
                     let parsed = catalog.apply(&sql, &ddl::Session::new(&id.database), &|_| true);
                     parsed.err().map(|error| error.to_string())

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use mainstem_plugin::{Datum, Record, Value};
 
 use super::binlog::{Operation, Rows, Statement};
-use super::ddl::{self, CASCADES, Catalog, ChangeKind, SchemaChange, TableId};
+use super::ddl::{self, Catalog, ChangeKind, SchemaChange, TableId};
+use super::drifts::Drift;
 use super::error::{CaptureError, Result};
 use super::history::{ANY_TABLE, History};
 use super::provenance::Provenance;
@@ -115,7 +116,7 @@ impl<'a> Changes<'a> {
         match &step.work {
             Work::Rows(rows) => self.rows(rows, step.done, at)?,
             Work::Statement(statement) => self.statement(statement, &at)?,
-            Work::Gap(cause) => self.history.drift(ANY_TABLE, cause),
+            Work::Gap(cause) => self.history.drift(ANY_TABLE, Drift::rows(*cause)),
         }
         Ok(())
     }
@@ -143,21 +144,24 @@ impl<'a> Changes<'a> {
         if !is_consistent && self.settings.copies(id) {
             self.history.drift(
                 id,
-                "its engine has no transactions, and snapshot.locking.mode wasn't extended",
+                Drift::rows(
+                    "its engine has no transactions, and snapshot.locking.mode wasn't extended",
+                ),
             );
         }
         if self.history.catalog.has_cascade(create) {
-            self.history.drift(id, CASCADES);
+            self.history.drift(id, Drift::cascades());
         }
         if !had_rows {
             return Ok(());
         }
         if !self.settings.copies(id) {
-            self.history.drift(id, "it wasn't captured for a while");
+            self.history
+                .drift(id, Drift::rows("it wasn't captured for a while"));
         } else if !self.settings.rules.skips('t') {
             self.truncate(id, at)?;
         } else if self.settings.snapshot != SnapshotMode::Always {
-            self.history.drift(id, "it was copied again, and skipped.operations leaves out the truncate event before that");
+            self.history.drift(id, Drift::rows("it was copied again, and skipped.operations leaves out the truncate event before that"));
         }
         Ok(())
     }
@@ -200,7 +204,7 @@ impl<'a> Changes<'a> {
             let is_table = !(rows.images.is_empty()
                 || self.server.is_mariadb && rows.table.layout.starts_with(&SEQUENCE));
             if is_table && !self.awaits_snapshot && self.settings.captures(&id) {
-                self.history.drift(&id, "its definition is unknown, so its changes are left out. Grant SELECT on it and restart the task");
+                self.history.drift(&id, Drift::rows("its definition is unknown, so its changes are left out. Grant SELECT on it and restart the task"));
             }
             return Ok(());
         }
@@ -288,8 +292,10 @@ impl<'a> Changes<'a> {
             })
         };
         for id in Vec::from_iter(self.history.streamed().filter(is_named).cloned()) {
-            self.history
-                .drift(id, "a session used it without binlog_format=ROW");
+            self.history.drift(
+                id,
+                Drift::rows("a session used it without binlog_format=ROW"),
+            );
         }
     }
 

@@ -19,9 +19,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use self::definition::{ColumnDef, Family, Literal, PRIMARY, TableDef, TableId, quote};
-pub use self::drift::{ANOTHER_KEY, CASCADES};
 use self::statement::Statement;
 use self::tokens::{Cursor, Lexer};
+use super::drifts::Drift;
 use super::limits::{COLUMNS_MAX, INDEXES_MAX};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -67,7 +67,7 @@ pub struct SchemaChange {
     pub table: Option<TableId>,
     pub kind: ChangeKind,
     /// Set if rows of a captured table changed without events.
-    pub warning: Option<String>,
+    pub warning: Option<Drift>,
 }
 
 #[derive(Clone, Debug, PartialEq)]

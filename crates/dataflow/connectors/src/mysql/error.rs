@@ -145,7 +145,9 @@ impl From<CaptureError> for Error {
     fn from(error: CaptureError) -> Self {
         use CaptureError::{Closed, Garbled, Server, Silent, TablesInUse, Uncommitted, Unsettled};
         match &error {
-            Server(cause) if cause.is_retriable() => Self::retry(error),
+            Server(cause) if cause.is_retriable() => {
+                Self::retry_at(cause.unreachable().map(str::to_owned), error)
+            }
             Silent(_) | Closed | Garbled(_) | Unsettled | Uncommitted | TablesInUse => {
                 Self::retry(error)
             }

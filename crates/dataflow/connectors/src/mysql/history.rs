@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use mainstem_plugin::{SourceOffset, TopicDrift};
+use mainstem_plugin::{DriftKind, SourceOffset, TopicDrift};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
-use super::ddl::{ANOTHER_KEY, CASCADES};
 use super::ddl::{Catalog, ChangeKind, SchemaChange, TableDef, TableId};
+use super::drifts::{Drift, Drifts};
 use super::error::{RECOPY, Result};
 use super::limits::{HISTORY_PARTS, REMEMBERED_MAX};
 use super::server::Server;
@@ -53,8 +53,8 @@ struct Head {
     parts: BTreeSet<u8>,
     /// Tables that aren't followed, but whose topics have rows.
     abandoned: VecDeque<TableId>,
-    /// Why a copy may differ, by the name of its table.
-    drifts: BTreeMap<String, String>,
+    #[serde(flatten)]
+    drifts: Drifts,
     /// A server that doesn't log what it replicates, and how far it had replicated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     unlogged: Option<(String, String)>,
@@ -211,7 +211,9 @@ impl History {
                     self.admit(id);
                     self.drift(
                         id,
-                        format!("it was renamed from {old}, whose rows aren't in its topic"),
+                        Drift::rows(format!(
+                            "it was renamed from {old}, whose rows aren't in its topic"
+                        )),
                     );
                 }
             }
@@ -219,7 +221,7 @@ impl History {
             ChangeKind::Truncate if self.streams(id) && settings.rules.skips('t') => {
                 self.drift(
                     id,
-                    "it was truncated, and skipped.operations leaves that out",
+                    Drift::rows("it was truncated, and skipped.operations leaves that out"),
                 );
             }
             ChangeKind::Alter => {
@@ -236,8 +238,8 @@ impl History {
         }
         if self.streams(id) {
             self.unverified.insert(id.clone());
-            if let Some(cause) = &change.warning {
-                self.drift(id, cause);
+            if let Some(drift) = &change.warning {
+                self.drift(id, drift.clone());
             }
         }
     }
@@ -265,7 +267,9 @@ impl History {
             for id in Vec::from_iter(self.streamed().cloned()) {
                 self.drift(
                     id,
-                    "the server applied replicated changes without log_slave_updates=ON",
+                    Drift::rows(
+                        "the server applied replicated changes without log_slave_updates=ON",
+                    ),
                 );
             }
         }
@@ -275,28 +279,28 @@ impl History {
     }
 
     /// Notes that the copies of a table may differ from it. The first cause stays, unless the key changes.
-    pub fn drift(&mut self, table: impl ToString, cause: impl ToString) {
-        let table = match self.head.drifts.len() < REMEMBERED_MAX {
+    pub fn drift(&mut self, table: impl ToString, drift: Drift) {
+        let table = match self.head.drifts.0.len() < REMEMBERED_MAX {
             true => table.to_string(),
             false => ANY_TABLE.to_owned(),
         };
         (self.drift_count, self.is_head_changed) = (self.drift_count + 1, true);
-        let cause = cause.to_string();
-        if cause == ANOTHER_KEY || !self.head.drifts.contains_key(&table) {
-            self.head.drifts.insert(table, cause);
+        if drift.kind == DriftKind::Key || !self.head.drifts.0.contains_key(&table) {
+            self.head.drifts.0.insert(table, drift);
         }
     }
 
     pub fn drifts(&self, settings: &Settings) -> Vec<TopicDrift> {
-        let cause = |table: &str| {
-            let cause = self.head.drifts.get(table);
-            cause.filter(|_| settings.drift_tables.allows(table))
+        let noted = |table: &str| {
+            let drift = self.head.drifts.0.get(table);
+            drift.filter(|_| settings.drift_tables.allows(table))
         };
         let drift = |id: &TableId| {
-            let cause = cause(&id.to_string()).or(cause(ANY_TABLE))?;
-            let is_final = is_final(settings, cause);
+            let drift = noted(&id.to_string()).or(noted(ANY_TABLE))?;
+            let is_final = is_final(settings, drift);
             Some(TopicDrift {
-                cause: if is_final { OTHER_KEY } else { cause }.to_owned(),
+                kinds: vec![drift.kind],
+                cause: if is_final { OTHER_KEY } else { &drift.cause }.to_owned(),
                 is_final,
                 topic: settings.rules.topic(&id.database, &id.name),
                 version: self.drift_count,
@@ -318,15 +322,16 @@ impl History {
             } else if self
                 .head
                 .drifts
+                .0
                 .get(&name)
-                .is_some_and(|it| it != CASCADES && !is_final(settings, it))
+                .is_some_and(|it| it.kind != DriftKind::Cascades && !is_final(settings, it))
             {
-                self.head.drifts.remove(&name);
+                self.head.drifts.0.remove(&name);
                 self.unverified.insert(id.clone());
             }
         }
         if is_all {
-            self.head.drifts.remove(ANY_TABLE);
+            self.head.drifts.0.remove(ANY_TABLE);
         }
         self.is_head_changed = true;
     }
@@ -335,9 +340,10 @@ impl History {
         let shown = self
             .head
             .drifts
+            .0
             .iter()
             .filter(|(table, _)| settings.drift_tables.allows(table));
-        let drifts = Vec::from_iter(shown.map(|(table, cause)| format!("{table} ({cause})")));
+        let drifts = Vec::from_iter(shown.map(|(table, it)| format!("{table} ({})", it.cause)));
         let remedy = if settings.repairs_drift {
             "The connector repairs them, unless a key has changed"
         } else {
@@ -348,14 +354,14 @@ impl History {
 
     fn admit(&mut self, id: &TableId) {
         if self.restart(id) {
-            self.drift(id, "another table replaced it");
+            self.drift(id, Drift::rows("another table replaced it"));
         }
         self.follow(id);
     }
 
     fn abandon(&mut self, id: &TableId) {
         self.changed_parts.insert(part_of(id));
-        self.head.drifts.remove(&id.to_string());
+        self.head.drifts.0.remove(&id.to_string());
         if self.followed.remove(id)
             || self
                 .progress
@@ -368,8 +374,8 @@ impl History {
     }
 }
 
-fn is_final(settings: &Settings, cause: &str) -> bool {
-    settings.rules.tables_topic.is_some() && cause == ANOTHER_KEY
+fn is_final(settings: &Settings, drift: &Drift) -> bool {
+    settings.rules.tables_topic.is_some() && drift.kind == DriftKind::Key
 }
 
 /// This function is part of the stored format.

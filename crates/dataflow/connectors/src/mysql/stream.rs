@@ -160,6 +160,7 @@ impl Stream {
         };
         match refusal.code {
             code::SAME_SERVER_ID => CaptureError::SameId(self.server_id),
+            // Foreign text: MySQL uses this code for several causes.
             code::BINLOG_UNREADABLE if refusal.message.contains("same server_uuid") => {
                 CaptureError::SameId(self.server_id)
             }

@@ -1,5 +1,6 @@
 //! The reasons why a table's events don't add up to its rows. The list of captured tables stores their names, so none may be renamed.
 
+use mainstem_plugin::DriftKind;
 use serde::{Deserialize, Serialize};
 
 #[derive(
@@ -14,11 +15,9 @@ pub enum Drift {
     Interrupted,
     #[error("the table had rows before its capture began, and they weren't copied")]
     EarlierRows,
-    #[error(
-        "the table was copied again without a truncate event, so copies keep stale rows. skipped.operations=none sends that event"
-    )]
+    #[error("the table was copied again without a truncate event, so copies keep stale rows")]
     StaleRows,
-    #[error("the table was truncated without an event. skipped.operations=none sends that event")]
+    #[error("the table was truncated without an event")]
     Truncated,
     #[error(
         "the publication was altered or created again, and may have left out changes meanwhile"
@@ -59,11 +58,22 @@ pub enum Drift {
     Columns,
     #[error("a label of an enum was renamed, and PostgreSQL sends no events for that")]
     Labels,
-    #[error("{}", mainstem_plugin::TopicDrift::RECOVERED)]
+    #[error(
+        "the cluster was recovered to an earlier point, and the changes since then can't be read again"
+    )]
     Recovered,
 }
 
 impl Drift {
+    pub fn kind(self) -> DriftKind {
+        match self {
+            Self::Columns => DriftKind::Columns,
+            Self::KeyChanged | Self::OtherKey => DriftKind::Key,
+            Self::Recovered => DriftKind::Recovery,
+            _ => DriftKind::Rows,
+        }
+    }
+
     /// True if copies have no rows that the table lacks, so that writing every row again repairs them.
     pub fn is_overwritable(self) -> bool {
         matches!(self, Self::EarlierRows | Self::Attached | Self::Columns)

@@ -156,6 +156,7 @@ impl CaptureError {
     /// For a login. PgBouncer reports everything as a protocol violation, so only the text shows that a retry can't help.
     pub fn of_login(self) -> Self {
         match self {
+            // Foreign text: a pooler uses this code for every violation of the protocol.
             Self::Server { code, message }
                 if code == "08P01" && message.contains("startup parameter") =>
             {
@@ -204,8 +205,12 @@ impl From<PgWireError> for CaptureError {
 
 impl From<CaptureError> for Error {
     fn from(error: CaptureError) -> Self {
+        let address = match &error {
+            CaptureError::Unreachable { address, .. } => Some(address.clone()),
+            _ => None,
+        };
         match error.is_retriable() {
-            true => Self::retry(error),
+            true => Self::retry_at(address, error),
             false => Self::fatal(error),
         }
     }

@@ -98,7 +98,7 @@ impl Partitioner {
             TimeSource::Field(path) => field(record, path)
                 .and_then(|field| self.read_time(field))
                 .ok_or_else(|| {
-                    BadRecord(format!(
+                    BadRecord::new(format!(
                         "the field {path} is missing or isn't a time; check timestamp.field"
                     ))
                 }),
@@ -132,7 +132,7 @@ impl Partitioner {
                     .round_down(time, *duration)
                     .and_then(|start| pattern.format(start, &self.zone));
                 let path = path.ok_or_else(|| {
-                    BadRecord(format!(
+                    BadRecord::new(format!(
                         "the time {time} is out of range; it must be in milliseconds"
                     ))
                 })?;
@@ -140,7 +140,7 @@ impl Partitioner {
             }
         }
         if out.len() > DIRECTORY_BYTES_MAX || has_dot_segment(out) {
-            return Err(BadRecord(format!(
+            return Err(BadRecord::new(format!(
                 "the record's directory is longer than {DIRECTORY_BYTES_MAX} bytes, or has . or .. in it"
             )));
         }
@@ -241,7 +241,7 @@ fn write_field(record: &Record, name: &str, out: &mut String) -> Result<(), BadR
             }
         }
         _ => {
-            return Err(BadRecord(format!(
+            return Err(BadRecord::new(format!(
                 "the field {name} is missing, or isn't a string, an integer or a boolean; check partition.field.name"
             )));
         }

@@ -135,7 +135,7 @@ fn an_unsigned_number_never_becomes_negative() {
     assert_eq!(show(Ok(datum.clone())), json);
     let avro = crate::avro::AvroEncoder::new(datum.schema.as_ref().unwrap()).unwrap();
     let refusal = avro.encode(&datum.value, &mut Vec::new()).unwrap_err();
-    assert!(refusal.0.contains("18446744073709551615 is beyond"));
+    assert!(refusal.cause.contains("18446744073709551615 is beyond"));
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn invalid_names_are_refused_or_scrubbed() {
     assert!(
         write(&format(&[]), &datum)
             .unwrap_err()
-            .0
+            .cause
             .contains("scrub.invalid.names")
     );
     let copy = round_trip(&format(&["scrub.invalid.names"]), &datum);

@@ -51,7 +51,7 @@ pub fn show(result: Result<Datum, BadRecord>) -> String {
         )
     }) {
         Ok(()) => String::from_utf8(text).unwrap(),
-        Err(cause) => cause.0,
+        Err(cause) => cause.cause,
     }
 }
 
@@ -148,12 +148,12 @@ async fn only_errors_of_a_schema_make_a_record_bad() {
         (
             200,
             r#"{"schema":"\"int\""}"#,
-            "BadRecord(\"schema 7 is AVRO",
+            "BadRecord::new(\"schema 7 is AVRO",
         ),
         (
             404,
             r#"{"error_code":40403,"message":""}"#,
-            "BadRecord(\"cannot fetch schema 7",
+            "BadRecord::new(\"cannot fetch schema 7",
         ),
         (404, "", "option: \"schema.registry.url"),
         (401, "", "option: \"basic.auth.user.info"),

@@ -127,7 +127,7 @@ impl Caller for CallFunction {
             .iter()
             .find(|name| all.iter().all(|it| it.0 != *name))
         {
-            return Err(BadRecord(format!(
+            return Err(BadRecord::new(format!(
                 "the value has no field {name}; check the option fields, and for a change event, put ExtractNewRecordState first"
             )));
         }
@@ -135,7 +135,7 @@ impl Caller for CallFunction {
         let mut out = vec![b'{'];
         for (name, schema, value) in all {
             if UNSENT.matches(value) {
-                return Err(BadRecord(format!(
+                return Err(BadRecord::new(format!(
                     "the database didn't send {name}; give its table REPLICA IDENTITY FULL"
                 )));
             }
@@ -154,7 +154,7 @@ impl Caller for CallFunction {
             value if self.type_name == "json" && record.value.schema.is_none() => value,
             _ if self.type_name == "json" => result.into(),
             value => typed(&self.result.schema.kind, value).ok_or_else(|| {
-                BadRecord(format!(
+                BadRecord::new(format!(
                     "the result {result:.60} doesn't have the type {}; see result.type",
                     self.type_name
                 ))

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use mainstem_client::when::now_ms;
 use mainstem_plugin::{Call, Error, Function};
+use mainstem_problem::{Problem, ProblemKind};
 
 use crate::job::JobError;
 use crate::limits::{LOOK, RESTART};
@@ -122,7 +123,8 @@ async fn call(
             None => return Err(JobError::Stopped),
             Some(Ok(())) => return Ok(()),
             Some(Err(Error::Retry(cause))) => {
-                status.interrupt(format!("{name}: {cause}; retrying"));
+                let problem = Problem::new(ProblemKind::Unavailable, cause.to_string());
+                status.report(problem.reported_by(name));
             }
             Some(Err(error)) => return Err(JobError::Body(format!("{name}: {error}").into())),
         }
@@ -137,17 +139,15 @@ async fn wait_for_next_day(
     status: &JobStatus,
     cause: String,
 ) -> Result<(), JobError> {
-    let other = status.doubt();
+    let others = status.doubts();
     // No commit will end an earlier interruption before the next day.
     status.recover();
-    status.set_doubt(Some(match &other {
-        Some(other) => format!("{cause}; {other}"),
-        None => cause,
-    }));
+    let spent_quota = [Problem::new(ProblemKind::QuotaSpent, cause)];
+    status.set_doubts(&[&spent_quota[..], &others].concat());
     while spent.left(function) == 0 {
         wait(status, LOOK).await?;
     }
-    status.set_doubt(other);
+    status.set_doubts(&others);
     Ok(())
 }
 
@@ -188,7 +188,10 @@ mod tests {
     #[tokio::test]
     async fn a_job_at_its_daily_limit_warns_and_is_not_down() {
         let (status, mut spent) = (JobStatus::default(), CallUsage::default());
-        status.interrupt("the service was down".to_owned());
+        status.report(Problem::new(
+            ProblemKind::Unavailable,
+            "the service was down",
+        ));
         let mut calls = [Call::new(String::new(), String::new())];
         let questions = PendingCalls {
             name: "f",

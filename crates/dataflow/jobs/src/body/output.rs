@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use mainstem_client::{BorrowedRecord, NewRecord, Record};
+use mainstem_plugin::BadRecord;
 
 use crate::body::write_buffer::{WriteBuffer, content_bytes};
 use crate::limits::{OUTPUT_BYTES, OUTPUT_RECORD_OVERHEAD};
@@ -10,7 +11,7 @@ use crate::limits::{OUTPUT_BYTES, OUTPUT_RECORD_OVERHEAD};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rejected {
     /// A record that was read.
-    Record { record: Record, cause: String },
+    Record { record: Record, cause: BadRecord },
     /// A row of the result that can't be computed, such as after a division by zero.
     Row { key: Bytes, cause: String },
 }
@@ -22,9 +23,9 @@ pub struct Output {
     rejected: Vec<Rejected>,
     late: Vec<Record>,
     warnings: Vec<String>,
-    /// Why the job's results may be wrong. Unlike a warning, it ends with the first step that doesn't set it.
-    pub doubt: Option<String>,
-    /// For some input topics, the part of the doubt that must outlast a restart. Other topics keep theirs.
+    /// Why the job's results may be wrong. Unlike a warning, each ends with the first step that doesn't set it.
+    pub doubts: Vec<String>,
+    /// For some input topics, the doubt that must outlast a restart. Other topics keep theirs.
     pub stored_doubts: Vec<(String, Option<String>)>,
     /// Rows for which a lookup join has found no row.
     pub unmatched: usize,
@@ -58,7 +59,7 @@ impl Output {
             rejected: Vec::new(),
             late: Vec::new(),
             warnings: Vec::new(),
-            doubt: None,
+            doubts: Vec::new(),
             stored_doubts: Vec::new(),
             unmatched: 0,
             room: bytes,
@@ -110,8 +111,8 @@ impl Output {
     }
 
     /// Puts a record into the topic for dead letters.
-    pub fn reject(&mut self, record: &BorrowedRecord<'_>, cause: impl ToString) {
-        let (record, cause) = (record.to_record(), cause.to_string());
+    pub fn reject(&mut self, record: &BorrowedRecord<'_>, cause: BadRecord) {
+        let record = record.to_record();
         self.rejected.push(Rejected::Record { record, cause });
     }
 
@@ -169,7 +170,8 @@ impl Output {
 impl Rejected {
     pub fn cause(&self) -> &str {
         match self {
-            Self::Record { cause, .. } | Self::Row { cause, .. } => cause,
+            Self::Record { cause, .. } => &cause.cause,
+            Self::Row { cause, .. } => cause,
         }
     }
 }

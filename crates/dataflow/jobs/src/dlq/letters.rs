@@ -6,8 +6,9 @@ mod envelope;
 use std::collections::BTreeMap;
 
 use mainstem_client::{NewRecord, Record};
+use mainstem_plugin::BadRecordKind;
 use mainstem_protocol::Str;
-use mainstem_protocol::dead_letter::{JOB, MESSAGE, OFFSET, PARTITION, TOPIC, TOPIC_ID};
+use mainstem_protocol::dead_letter::{JOB, KIND, MESSAGE, OFFSET, PARTITION, TOPIC, TOPIC_ID};
 
 use crate::body::output::Rejected;
 use crate::job::Job;
@@ -54,12 +55,15 @@ impl<'a> Letter<'a> {
                     (TOPIC_ID.as_bytes(), Some(id)),
                     (PARTITION.as_bytes(), Some(self.partition.as_bytes())),
                     (OFFSET.as_bytes(), Some(self.offset.as_bytes())),
-                    (MESSAGE.as_bytes(), Some(cause.as_bytes())),
+                    (KIND.as_bytes(), Some(cause.kind.name().as_bytes())),
+                    (MESSAGE.as_bytes(), Some(cause.cause.as_bytes())),
                 ]);
                 // Ours come last, because readers take the last header of a name.
                 headers.splice(..0, headers_of(record));
             }
             Rejected::Row { cause, .. } => {
+                let kind = BadRecordKind::Invalid.name();
+                headers.push((KIND.as_bytes(), Some(kind.as_bytes())));
                 headers.push((MESSAGE.as_bytes(), Some(cause.as_bytes())));
             }
         }

@@ -12,12 +12,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_client::Epochs;
+use mainstem_problem::{Problem, ProblemKind, Subject};
 use mainstem_protocol::Str;
 use tokio::sync::Notify;
 
 use self::read::Cached;
 use super::schedule::{Joining, Outcome};
-use super::{Board, GroupMembership, JobGroup, WAITS_FOR_VIEW};
+use super::{Board, GroupMembership, JobGroup};
 use crate::body::write_buffer::WriteBuffer;
 use crate::job::Job;
 use crate::limits::{OFFSETS_INTERVAL, OFFSETS_INTERVAL_EACH};
@@ -384,10 +385,13 @@ impl<'a, L: JobLog> Member<'a, L> {
     }
 
     /// Why the job waits for others, or may be inconsistent with them.
-    pub(crate) fn doubt(&self) -> Option<String> {
+    pub(crate) fn doubt(&self) -> Option<Problem> {
         let board = self.group.board();
         let blocker = board.schedule.blocker(&self.job.name);
-        let waits = blocker.map(|topic| format!("{WAITS_FOR_VIEW} {topic}"));
+        let waits = blocker.map(|topic| {
+            let cause = format!("it waits for the view that writes topic {topic}");
+            Problem::new(ProblemKind::WaitsForView, cause).about(Subject::topic(topic))
+        });
         waits.or_else(|| board.doubt.clone())
     }
 

@@ -2,6 +2,7 @@
 
 use mainstem_access::own_names::definition_of_letters;
 use mainstem_client::{ClientError, ReadError, SendError, TransactionError};
+use mainstem_problem::ProblemKind;
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::PartitionOffsets;
@@ -86,6 +87,17 @@ impl LogError {
             | Self::Request(error) => refused_topic(error),
             Self::Write(TransactionError::Send(error)) => unsent_topic(error),
             _ => None,
+        }
+    }
+
+    /// The kind of the problem of a job that starts again after this error. A missing topic, for example, isn't the fault of a node.
+    pub fn problem_kind(&self) -> ProblemKind {
+        match self {
+            Self::Read(ReadError::Request(_)) | Self::Write(_) | Self::Request(_) => {
+                ProblemKind::ClusterUnavailable
+            }
+            Self::Sibling(error) => error.problem_kind(),
+            _ => ProblemKind::Unavailable,
         }
     }
 

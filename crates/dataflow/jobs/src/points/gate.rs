@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mainstem_problem::{Problem, ProblemKind, Subject};
 use mainstem_protocol::Str;
 
 use super::{PointIndex, TopicVersion, Track};
@@ -47,7 +48,11 @@ struct Wait {
     silent_at: Option<u64>,
     /// True while the reader ignores the points.
     has_given_up: bool,
-    doubt: Option<String>,
+    doubt: Option<Problem>,
+}
+
+fn partial(topic: &str, cause: String) -> Problem {
+    Problem::new(ProblemKind::PartialTransaction, cause).about(Subject::topic(topic))
 }
 
 impl Wait {
@@ -132,8 +137,8 @@ impl Gate {
     }
 
     /// Why the cut may split a transaction, or doesn't move.
-    pub fn doubt(&self) -> Option<&str> {
-        self.waits.values().find_map(|it| it.doubt.as_deref())
+    pub fn doubt(&self) -> Option<&Problem> {
+        self.waits.values().find_map(|it| it.doubt.as_ref())
     }
 
     /// Moves the limits to the newest cut within [`JobLog::positions`]. If the reader `is_full` and there is none, they move to the next cut ahead.
@@ -260,7 +265,7 @@ impl Gate {
                 (wait.since, wait.foreign) = (is_ahead.then_some(now), None);
                 wait.has_given_up = false;
                 wait.doubt = (!is_exact && topics.len() > 1).then(|| {
-                    format!("topic {first} and the others of {writer} may be from different moments, because a view stands still")
+                    partial(first, format!("topic {first} and the others of {writer} may be from different moments, because a view stands still"))
                 });
                 return Ok(());
             }
@@ -273,7 +278,7 @@ impl Gate {
                 wait.since = Some(now);
                 wait.has_given_up = silence >= ms(PARTIAL_WAIT);
                 wait.doubt = (silence >= ms(COMMON_POINT_WAIT)).then(|| {
-                    format!("it waits for {writer}, which is paused or down in the middle of a large transaction")
+                    Problem::new(ProblemKind::WaitsForWriter, format!("it waits for {writer}, which is paused or down in the middle of a large transaction"))
                 });
             }
             Choice::Ahead | Choice::Apart | Choice::Uncovered { .. } => {
@@ -293,8 +298,11 @@ impl Gate {
                 self.follow(log.positions(), topic);
             }
             wait.since = None;
-            wait.doubt = Some(format!(
-                "it may have only a part of a transaction of topic {first}, because {writer} has published no commit point for it"
+            wait.doubt = Some(partial(
+                first,
+                format!(
+                    "it may have only a part of a transaction of topic {first}, because {writer} has published no commit point for it"
+                ),
             ));
         }
         Ok(())

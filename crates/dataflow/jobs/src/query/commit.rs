@@ -1,6 +1,7 @@
 //! How a view commits its steps, and reports them.
 
 use mainstem_client::RecordList;
+use mainstem_problem::{Problem, ProblemKind};
 
 use super::{Computed, Query};
 use crate::body::Body;
@@ -68,12 +69,20 @@ impl<B: Body> Query<B> {
         session.note_committed(now, output);
         status.note_committed(open.written, open.oldest.unwrap_or(now), now);
         let name = &session.job.name;
-        for problem in output.warnings() {
-            status.warn(format!("{name}: {problem}"));
+        let problem = |kind, cause: &String| Problem::new(kind, cause).reported_by(name);
+        for cause in output.warnings() {
+            status.report(problem(ProblemKind::StepWarning, cause));
         }
-        let doubt = output.doubt.as_ref().map(|it| format!("{name}: {it}"));
-        self.doubts[0] = session.state_store.with_doubts(name, doubt);
-        status.set_doubt(self.doubts.iter().flatten().next_back().cloned());
+        let doubts = output
+            .doubts
+            .iter()
+            .map(|cause| problem(ProblemKind::SuspectResults, cause));
+        self.doubts = session.state_store.with_doubts(name, doubts.collect());
+        status.set_doubts(
+            self.held_back
+                .as_ref()
+                .map_or(&self.doubts[..], std::slice::from_ref),
+        );
         // To wait for more memory while it holds this could deadlock.
         drop(open);
         session.state_store.tend(log, status).await

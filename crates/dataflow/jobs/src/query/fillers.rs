@@ -1,6 +1,7 @@
 //! Keeps a new job from looking up rows in a table that another job is still filling.
 
 use mainstem_access::own_names::PREFIX;
+use mainstem_problem::{Problem, ProblemKind};
 
 use crate::clock::ms;
 use crate::clock::upstream::{Relay, Upstream};
@@ -41,14 +42,16 @@ impl Fillers {
         round.look(log).await?;
         let Some(Relay { id, .. }) = round.awaited() else {
             session.inputs.release(log).await?;
-            session.status.set_doubt(None);
+            session.status.set_doubts(&[]);
             self.round = None;
             return Ok(false);
         };
         if (log.now() - self.began_at).abs() >= ms(QUIET_WAIT) {
             let (own, other) = (&session.job.name, id.strip_prefix(PREFIX).unwrap_or(id));
             let doubt = format!("{own} reads no source until {other} has filled its table");
-            session.status.set_doubt(Some(doubt));
+            session
+                .status
+                .set_doubts(&[Problem::new(ProblemKind::WaitsForWriter, doubt)]);
         }
         Ok(true)
     }

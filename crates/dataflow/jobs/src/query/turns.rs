@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mainstem_client::RecordList;
+use mainstem_problem::Problem;
 use mainstem_protocol::Str;
 
 use super::Query;
@@ -252,16 +253,18 @@ impl<B: Body> Query<B> {
         Ok(count > 0)
     }
 
-    fn note_doubt(&mut self, session: &Session<'_>, doubt: Option<String>) {
-        let doubt = doubt.map(|doubt| format!("{}: {doubt}", session.job.name));
-        if doubt != self.doubts[1] {
-            if self.doubts[1].is_none() {
-                self.doubts[0] = session.status.doubt();
+    fn note_doubt(&mut self, session: &Session<'_>, doubt: Option<Problem>) {
+        let doubt = doubt.map(|doubt| doubt.reported_by(&session.job.name));
+        if doubt != self.held_back {
+            if self.held_back.is_none() {
+                self.doubts = session.status.doubts();
             }
-            self.doubts[1] = doubt;
-            session
-                .status
-                .set_doubt(self.doubts.iter().flatten().next_back().cloned());
+            self.held_back = doubt;
+            let shown = self
+                .held_back
+                .as_ref()
+                .map_or(&self.doubts[..], std::slice::from_ref);
+            session.status.set_doubts(shown);
         }
     }
 }

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mainstem_client::{Epochs, Record};
+use mainstem_problem::{Problem, ProblemKind};
 
 use super::cuts::Cuts;
 use super::extent::{CommitRange, bring_forward};
@@ -219,7 +220,7 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
             return Ok(Some(records));
         };
         // A point that arrives while the gate chooses must end the next wait.
-        let (points, doubt) = (log.points(), cuts.doubt().map(str::to_owned));
+        let (points, doubt) = (log.points(), cuts.doubt().cloned());
         let passed = cuts.pass(log, self.book.inputs(), records).await;
         let records = passed.map_err(JobError::from)?;
         self.intake.points = cuts.is_waiting().then_some(points);
@@ -230,7 +231,7 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
         if has_rows && cuts.take_announcement(log) && !self.book.look(log).await? {
             return Ok(None);
         }
-        if cuts.doubt() != doubt.as_deref() {
+        if cuts.doubt() != doubt.as_ref() {
             self.note_warning();
         }
         Ok(Some(records))
@@ -560,18 +561,18 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
 
     fn note_warning(&self) {
         const LEFT_OUT: &str = "a transaction was applied without its bad records; redrive them, and restart the task to end this warning";
-        let doubt = self.cuts.as_ref().and_then(Cuts::doubt);
-        let own = doubt
-            .into_iter()
-            .chain(self.has_left_out.then_some(LEFT_OUT));
-        let all = self
+        let of_sink = self
             .sink
             .warning()
-            .into_iter()
-            .chain(own.map(str::to_owned));
-        let warning = all.reduce(|all, next| format!("{all}; {next}"));
-        let named = warning.map(|warning| format!("{}: {warning}", self.name));
-        self.status.set_doubt(named);
+            .map(|cause| Problem::new(ProblemKind::SuspectResults, cause));
+        let of_cuts = self.cuts.as_ref().and_then(Cuts::doubt).cloned();
+        let left_out = self
+            .has_left_out
+            .then(|| Problem::new(ProblemKind::PartialTransaction, LEFT_OUT));
+        let all = [of_sink, of_cuts, left_out].into_iter().flatten();
+        let name = self.name.to_string();
+        self.status
+            .set_doubts(&Vec::from_iter(all.map(|it| it.reported_by(&name))));
     }
 }
 

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_client::Record;
+use mainstem_problem::Problem;
 
 use crate::limits::HELD_BYTES;
 use crate::log::{JobLog, LogError};
@@ -101,7 +102,7 @@ impl Cuts {
         self.gate.is_waiting() || !self.is_whole || !self.held.is_empty()
     }
 
-    pub(super) fn doubt(&self) -> Option<&str> {
+    pub(super) fn doubt(&self) -> Option<&Problem> {
         self.gate.doubt()
     }
 

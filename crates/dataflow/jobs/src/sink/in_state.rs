@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use mainstem_client::{Record, RecordList};
+use mainstem_plugin::BadRecord;
 use mainstem_protocol::Str;
 
 use super::copy::{Copying, Moment, OffsetStore};
@@ -107,7 +108,7 @@ struct InState<'a, 'b> {
 
 impl OffsetStore for InState<'_, '_> {
     type Error = JobError;
-    type Cause = String;
+    type Cause = BadRecord;
     const COUNTS_LETTERS: bool = true;
 
     fn inputs(&mut self) -> &mut Inputs {
@@ -124,7 +125,12 @@ impl OffsetStore for InState<'_, '_> {
         }
     }
 
-    fn reject(&mut self, record: &Record, cause: String, moment: Moment) -> Result<(), JobError> {
+    fn reject(
+        &mut self,
+        record: &Record,
+        cause: BadRecord,
+        moment: Moment,
+    ) -> Result<(), JobError> {
         let Session {
             inputs,
             state_store,

@@ -2,83 +2,91 @@
 //!
 //! Invariant: a recovery ends only interruptions. It never hides a warning, which may report lost records.
 
-use crate::limits::OPEN_PROBLEMS;
+use mainstem_problem::{EndCondition, Problem, ProblemKind, describe};
 
-/// How long a problem stays open.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Lasts {
-    /// An interruption, such as an unreachable database.
-    UntilRecovery,
-    /// A warning.
-    UntilRestart,
-}
+use crate::limits::OPEN_PROBLEMS;
 
 #[derive(Debug, Default)]
 pub(crate) struct Problems {
-    last: Option<String>,
-    /// Oldest first, without duplicates.
-    open: Vec<(String, Lasts)>,
-    /// Why the offsets of the job's group can't be committed. The job works meanwhile, so a recovery doesn't end this.
-    pub(crate) unpublished: Option<String>,
-    /// Why the results may be wrong. Later records can end it.
-    pub(crate) doubt: Option<String>,
-    /// The newest warning about lost records.
-    pub(crate) loss: Option<String>,
+    /// The newest interruption or warning, even if it is over.
+    pub(crate) last: Option<Problem>,
+    /// The interruptions and warnings. Oldest first, without duplicates.
+    open: Vec<Problem>,
+    /// The problems that last as long as their cause. The job replaces them whenever it looks.
+    standing: Vec<Problem>,
     /// Changes when the user restarts the job.
     pub(crate) run: u64,
 }
 
 impl Problems {
-    /// The newest problem, even if it is over.
-    pub(crate) fn last(&self) -> Option<&str> {
-        self.last.as_deref()
+    pub(crate) fn all(&self) -> impl DoubleEndedIterator<Item = &Problem> {
+        self.open.iter().chain(&self.standing)
     }
 
-    /// The newest problem, why offsets are missing, and the doubt. None may hide another: the first can be that records are lost.
+    pub(crate) fn doubts(&self) -> impl Iterator<Item = &Problem> {
+        self.standing.iter().filter(|it| it.kind.is_doubt())
+    }
+
+    /// The newest problem, and all standing ones. None may hide another: the first can be that records are lost.
     pub(crate) fn summary(&self) -> Option<String> {
-        joined([self.trouble(), self.doubt.clone()])
+        joined([self.trouble(), describe(self.doubts())])
     }
 
-    /// The summary without the doubt.
+    /// The summary without the doubts.
     pub(crate) fn trouble(&self) -> Option<String> {
-        joined([self.newest(), self.unpublished.clone()])
+        let others = self.standing.iter().filter(|it| !it.kind.is_doubt());
+        joined([self.newest(), describe(others)])
     }
 
     /// The newest interruption, or else the newest warning. It counts the other warnings, so that none goes unnoticed.
     fn newest(&self) -> Option<String> {
-        let mut warnings = self.lasting(Lasts::UntilRestart);
-        let interruption = self.lasting(Lasts::UntilRecovery).next_back();
+        let mut warnings = self.open.iter().filter(|it| !it.is_interruption());
+        let interruption = self.open.iter().rfind(|it| it.is_interruption());
         let newest = interruption.or_else(|| warnings.next_back())?;
         Some(match warnings.count() {
-            0 => newest.to_owned(),
+            0 => newest.to_string(),
             1 => format!("{newest} (and 1 warning in the log)"),
             more => format!("{newest} (and {more} warnings in the log)"),
         })
     }
 
-    pub(crate) fn is_interrupted(&self) -> bool {
-        self.lasting(Lasts::UntilRecovery).next().is_some()
-    }
-
-    fn lasting(&self, wanted: Lasts) -> impl DoubleEndedIterator<Item = &str> {
-        let open = self.open.iter().filter(move |(_, lasts)| *lasts == wanted);
-        open.map(|(problem, _)| problem.as_str())
-    }
-
-    pub(crate) fn is_open(&self, problem: &str) -> bool {
-        self.open.iter().any(|(open, _)| open == problem)
-    }
-
-    pub(crate) fn add(&mut self, problem: String, lasts: Lasts) {
-        self.open.retain(|(open, _)| *open != problem);
+    /// Adds an interruption or a warning. Returns false if it was open already.
+    pub(crate) fn add(&mut self, problem: Problem) -> bool {
+        assert_ne!(
+            problem.ends,
+            EndCondition::CauseGone,
+            "nothing would end it"
+        );
+        let is_new = !self.open.contains(&problem);
+        self.open.retain(|open| *open != problem);
         if self.open.len() == OPEN_PROBLEMS {
-            // Evict interruptions before warnings.
-            let is_interruption = |(_, lasts): &(_, Lasts)| *lasts == Lasts::UntilRecovery;
-            let oldest = self.open.iter().position(is_interruption);
+            // Evict interruptions first, and losses last.
+            let weight =
+                |it: &Problem| (!it.is_interruption(), it.kind == ProblemKind::RecordsLost);
+            let oldest = (0..OPEN_PROBLEMS).min_by_key(|at| weight(&self.open[*at]));
             self.open.remove(oldest.unwrap_or(0));
         }
         self.last = Some(problem.clone());
-        self.open.push((problem, lasts));
+        self.open.push(problem);
+        is_new
+    }
+
+    /// Replaces the standing problems of some kinds. Returns the old ones.
+    pub(crate) fn replace(
+        &mut self,
+        is_replaced: fn(ProblemKind) -> bool,
+        new: &[Problem],
+    ) -> Vec<Problem> {
+        assert!(
+            new.iter().all(|it| is_replaced(it.kind)),
+            "nothing would end it"
+        );
+        let old = self
+            .standing
+            .extract_if(.., |it| is_replaced(it.kind))
+            .collect();
+        self.standing.extend_from_slice(new);
+        old
     }
 
     /// The stored form of the warning about lost records: the run, a space and the text. Also returns the text if only `stored` has it.
@@ -88,15 +96,16 @@ impl Problems {
     ) -> (Option<String>, Option<&'a str>) {
         let run = format!("{} ", self.run);
         let old = stored.and_then(|stored| stored.strip_prefix(&run));
-        let text = self.loss.as_deref().or(old);
-        (
-            text.map(|text| run + text),
-            old.filter(|_| self.loss.is_none()),
-        )
+        let loss = self
+            .open
+            .iter()
+            .rfind(|it| it.kind == ProblemKind::RecordsLost);
+        let text = loss.map(Problem::to_string).or(old.map(str::to_owned));
+        (text.map(|text| run + &text), old.filter(|_| loss.is_none()))
     }
 
     pub(crate) fn recover(&mut self) {
-        self.open.retain(|(_, lasts)| *lasts == Lasts::UntilRestart);
+        self.open.retain(|it| !it.is_interruption());
     }
 }
 
@@ -107,46 +116,76 @@ fn joined(problems: [Option<String>; 2]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use ProblemKind::{OffsetsUnpublished, QuotaSpent, RecordsLost, SinkSlow, StepWarning};
+
     use super::*;
 
     #[test]
     fn alternating_problems_stay_open_until_the_job_recovers() {
         let mut problems = Problems::default();
-        for problem in ["refused", "timed out", "refused"] {
-            problems.add(problem.to_owned(), Lasts::UntilRecovery);
+        for (cause, is_new) in [("refused", true), ("timed out", true), ("refused", false)] {
+            assert_eq!(problems.add(Problem::new(SinkSlow, cause)), is_new);
         }
-        assert!(problems.is_open("timed out"));
+        assert_eq!(problems.all().count(), 2);
         assert_eq!(problems.summary().as_deref(), Some("refused"));
         problems.recover();
-        assert!(!problems.is_open("timed out"));
+        assert_eq!(problems.all().count(), 0);
         assert_eq!(problems.summary(), None);
-        assert_eq!(problems.last(), Some("refused"));
+        assert_eq!(problems.last.unwrap().cause, "refused");
     }
 
     #[test]
     fn a_warning_outlasts_any_number_of_interruptions() {
         let mut problems = Problems::default();
-        problems.add("records were deleted".to_owned(), Lasts::UntilRestart);
+        problems.add(Problem::new(StepWarning, "a key is large"));
         for attempt in 0..2 * OPEN_PROBLEMS {
-            problems.add(format!("attempt {attempt}"), Lasts::UntilRecovery);
+            problems.add(Problem::new(SinkSlow, format!("attempt {attempt}")));
         }
         assert_eq!(problems.open.len(), OPEN_PROBLEMS);
         problems.recover();
-        assert_eq!(problems.summary().as_deref(), Some("records were deleted"));
+        assert_eq!(problems.summary().as_deref(), Some("a key is large"));
+    }
+
+    #[test]
+    fn a_loss_outlasts_any_number_of_warnings() {
+        let mut problems = Problems::default();
+        problems.add(Problem::new(RecordsLost, "lost"));
+        for key in 0..2 * OPEN_PROBLEMS {
+            problems.add(Problem::new(StepWarning, format!("key {key}")));
+        }
+        assert_eq!(problems.merge_loss(None).0.as_deref(), Some("0 lost"));
+    }
+
+    #[test]
+    fn standing_problems_end_only_with_their_own_kinds() {
+        let mut problems = Problems::default();
+        problems.replace(ProblemKind::is_doubt, &[Problem::new(QuotaSpent, "spent")]);
+        let stale = [Problem::new(OffsetsUnpublished, "stale")];
+        problems.replace(|kind| kind == OffsetsUnpublished, &stale);
+        problems.recover();
+        assert_eq!(
+            problems.summary().as_deref(),
+            Some("stale; retrying; spent")
+        );
+        problems.replace(ProblemKind::is_doubt, &[]);
+        assert_eq!(problems.summary().as_deref(), Some("stale; retrying"));
     }
 
     #[test]
     fn the_summary_counts_the_warnings_that_it_leaves_out() {
         let mut problems = Problems::default();
-        for (problem, lasts, summary) in [
-            ("a", Lasts::UntilRestart, "a"),
-            ("b", Lasts::UntilRestart, "b (and 1 warning in the log)"),
-            ("c", Lasts::UntilRecovery, "c (and 2 warnings in the log)"),
-            ("d", Lasts::UntilRestart, "c (and 3 warnings in the log)"),
+        for (cause, kind, summary) in [
+            ("a", StepWarning, "a"),
+            ("b", StepWarning, "b (and 1 warning in the log)"),
+            ("c", SinkSlow, "c (and 2 warnings in the log)"),
+            ("d", StepWarning, "c (and 3 warnings in the log)"),
         ] {
-            problems.add(problem.to_owned(), lasts);
+            problems.add(Problem::new(kind, cause));
             assert_eq!(problems.summary().as_deref(), Some(summary));
-            assert_eq!(problems.is_interrupted(), summary.starts_with('c'));
+            assert_eq!(
+                problems.all().any(Problem::is_interruption),
+                summary.starts_with('c')
+            );
         }
     }
 }

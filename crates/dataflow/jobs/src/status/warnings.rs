@@ -1,51 +1,51 @@
 //! The problems in a job's status that don't end the job.
 
+use mainstem_problem::{Problem, ProblemKind, describe};
 use mainstem_stdx::lock;
 
 use super::JobStatus;
-use crate::status::problems::Lasts;
 
 impl JobStatus {
-    /// The last problem that didn't end the job.
-    pub fn problem(&self) -> Option<String> {
-        lock(&self.problems).last().map(str::to_owned)
+    /// All open problems. Interruptions and warnings come first, with the newest of them last.
+    pub fn problems(&self) -> Vec<Problem> {
+        lock(&self.problems).all().cloned().collect()
     }
 
-    /// The problem that needs attention first. Interruptions that the job has recovered from don't count.
+    /// The text of the last interruption or warning, even if it is over.
+    pub fn problem(&self) -> Option<String> {
+        describe(&lock(&self.problems).last)
+    }
+
+    /// One line about the problems that need attention first.
     pub fn open_problem(&self) -> Option<String> {
         lock(&self.problems).summary()
     }
 
-    /// [`Self::open_problem`] without the [`Self::doubt`], which doesn't hinder the job.
+    /// [`Self::open_problem`] without the [`Self::doubts`], which don't hinder the job.
     pub fn trouble(&self) -> Option<String> {
         lock(&self.problems).trouble()
     }
 
     /// True from an interruption until the job works again.
     pub fn is_retrying(&self) -> bool {
-        lock(&self.problems).is_interrupted()
+        lock(&self.problems).all().any(Problem::is_interruption)
     }
 
-    /// Reports a problem that doesn't end the job.
-    pub fn warn(&self, problem: String) {
-        self.note(problem, Lasts::UntilRestart);
+    /// Reports a problem that ends with the job's recovery, or with its restart.
+    pub fn report(&self, problem: Problem) {
+        let text = problem.to_string();
+        let is_new = lock(&self.problems).add(problem);
+        // A job that retries would otherwise flood the log.
+        if is_new {
+            tracing::warn!("{text}");
+        }
     }
 
-    /// Warns of lost records. Unlike other warnings, this one is stored, and lasts until the user restarts the job.
-    pub fn warn_of_loss(&self, warning: String) {
-        lock(&self.problems).loss = Some(warning.clone());
-        self.warn(warning);
-    }
-
-    pub fn loss(&self) -> Option<String> {
-        lock(&self.problems).loss.clone()
-    }
-
-    /// Takes what the job has stored of such a warning, and returns what it must store now.
+    /// Takes what the job has stored of its warning about lost records, and returns what it must store now. So the warning outlasts the process.
     pub fn keep_loss(&self, stored: Option<&str>) -> Option<String> {
         let (kept, repeated) = lock(&self.problems).merge_loss(stored);
-        if let Some(warning) = repeated {
-            self.warn_of_loss(warning.to_owned());
+        if let Some(cause) = repeated {
+            self.report(Problem::new(ProblemKind::RecordsLost, cause));
         }
         kept
     }
@@ -55,37 +55,27 @@ impl JobStatus {
         lock(&self.problems).run = run;
     }
 
-    /// Why the job's results may be wrong, although it can process the records. It is part of [`Self::open_problem`].
-    pub fn doubt(&self) -> Option<String> {
-        lock(&self.problems).doubt.clone()
+    /// Why the job's results may be wrong, although it can process the records. See [`ProblemKind::is_doubt`].
+    pub fn doubts(&self) -> Vec<Problem> {
+        lock(&self.problems).doubts().cloned().collect()
     }
 
-    /// Replaces or ends the doubt.
-    pub fn set_doubt(&self, doubt: Option<String>) {
-        let old = std::mem::replace(&mut lock(&self.problems).doubt, doubt.clone());
-        if let Some(doubt) = doubt.filter(|doubt| old.as_ref() != Some(doubt)) {
-            tracing::warn!("{doubt}");
+    /// Replaces or ends the doubts.
+    pub fn set_doubts(&self, doubts: &[Problem]) {
+        let old = lock(&self.problems).replace(ProblemKind::is_doubt, doubts);
+        if old != doubts
+            && let Some(text) = describe(doubts)
+        {
+            tracing::warn!("{text}");
         }
-    }
-
-    /// Reports a problem that ends as soon as the job works again.
-    pub fn interrupt(&self, problem: String) {
-        self.note(problem, Lasts::UntilRecovery);
-    }
-
-    fn note(&self, problem: String, lasts: Lasts) {
-        let is_new = !lock(&self.problems).is_open(&problem);
-        // A job that retries would otherwise flood the log.
-        if is_new {
-            tracing::warn!("{problem}");
-        }
-        lock(&self.problems).add(problem, lasts);
     }
 
     /// Reports why the offsets of the job's group can't be committed, or that they can. Only the first failure in a row is logged.
-    pub(crate) fn set_unpublished(&self, problem: Option<String>) {
-        let old = std::mem::replace(&mut lock(&self.problems).unpublished, problem.clone());
-        if let (None, Some(problem)) = (old, problem) {
+    pub(crate) fn set_unpublished(&self, cause: Option<String>) {
+        const KIND: ProblemKind = ProblemKind::OffsetsUnpublished;
+        let problem = cause.map(|cause| Problem::new(KIND, cause));
+        let old = lock(&self.problems).replace(|kind| kind == KIND, problem.as_slice());
+        if let Some(problem) = problem.filter(|_| old.is_empty()) {
             tracing::warn!("{problem}");
         }
     }

@@ -88,11 +88,8 @@ impl ConsumerGroup {
             (self.offsets, self.committed_at) = (positions.clone(), log.now());
         }
         self.failed_at = result.is_err().then(|| log.now());
-        let problem = |error| {
-            format!(
-                "can't commit the offsets of group {id}, so its lag is stale: {error}; retrying"
-            )
-        };
+        let problem =
+            |error| format!("can't commit the offsets of group {id}, so its lag is stale: {error}");
         status.set_unpublished(result.err().map(problem));
         is_same || self.failed_at.is_none()
     }

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use mainstem_client::{BorrowedRecord, Epochs, Record};
+use mainstem_problem::{Problem, ProblemKind, Subject};
 use mainstem_protocol::Str;
 use mainstem_protocol::batch::SEAL_OFFSETS;
 
@@ -230,10 +231,12 @@ impl Inputs {
                 return Err(JobError::TableReplaced { job, topic });
             }
             if replaced.count() > 0 {
-                status.warn(format!(
+                let cause = format!(
                     "topic {} was deleted and created again; {} reads it from its start",
                     topic.name, job.name
-                ));
+                );
+                let problem = Problem::new(ProblemKind::InputReplaced, cause);
+                status.report(problem.about(Subject::topic(&topic.name)));
             }
             for (partition, range) in &topic.partitions {
                 let place = (topic.name.clone(), *partition);
@@ -242,7 +245,8 @@ impl Inputs {
                     PositionOverride::of(&place, range, next, left.ends.get(&place).copied())
                 {
                     inputs.skipped += (jump.next - next).max(0).unsigned_abs();
-                    status.warn_of_loss(format!("{}: {}", job.name, jump.warning));
+                    let loss = Problem::new(ProblemKind::RecordsLost, jump.warning.clone());
+                    status.report(loss.reported_by(&job.name));
                     next = jump.next;
                     inputs
                         .falls

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use mainstem_problem::Problem;
 use mainstem_stdx::Backoff;
 
 use crate::limits::RESTART;
@@ -29,14 +30,14 @@ impl<'a> Retry<'a> {
         self.backoff.reset();
     }
 
-    /// Reports the cause, and waits until the task should start again or is stopped.
-    pub async fn pause(&mut self, log: &mut impl JobLog, cause: &str) {
+    /// Reports the interruption, and waits until the task should start again or is stopped.
+    pub async fn pause(&mut self, log: &mut impl JobLog, problem: Problem) {
         let Self {
             name,
             status,
             backoff,
         } = self;
-        status.interrupt(format!("{name}: {cause}; retrying"));
+        status.report(problem.reported_by(name));
         status.unless_stopped(log.sleep(backoff.next(0))).await;
     }
 }

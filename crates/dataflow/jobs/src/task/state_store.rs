@@ -13,6 +13,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use mainstem_client::{Epochs, NewRecord, NewTopic, Record};
+use mainstem_problem::{Problem, ProblemKind};
 use mainstem_protocol::Str;
 
 use self::local::Local;
@@ -252,17 +253,16 @@ impl StateStore {
         }
     }
 
-    /// A doubt of `job`, with the stored ones that it lacks.
-    pub(crate) fn with_doubts(&self, job: &str, mut doubt: Option<String>) -> Option<String> {
+    /// The doubts of `job`, with the stored ones that they lack.
+    pub(crate) fn with_doubts(&self, job: &str, mut doubts: Vec<Problem>) -> Vec<Problem> {
         for (_, stored) in self.runtime.scan(DOUBT) {
-            let stored = String::from_utf8_lossy(stored);
-            doubt = Some(match doubt {
-                Some(doubt) if doubt.contains(&*stored) => doubt,
-                Some(doubt) => format!("{doubt}; {stored}"),
-                None => format!("{job}: {stored}"),
-            });
+            let cause = String::from_utf8_lossy(stored);
+            let stored = Problem::new(ProblemKind::SuspectResults, cause).reported_by(job);
+            if !doubts.contains(&stored) {
+                doubts.push(stored);
+            }
         }
-        doubt
+        doubts
     }
 
     /// For each input, the id of the earliest topic with its name that the state has records from. Call it before the first commit.

@@ -10,6 +10,7 @@ use mainstem_jobs::{
     Body, Clock, Faults, Job, JobError, JobLog, JobState, JobStatus, MemoryLog, Output, StepMemory,
     run,
 };
+use mainstem_plugin::BadRecord;
 
 use crate::totals::{self, Totals};
 
@@ -139,7 +140,7 @@ impl Body for Needs {
     ) -> Result<(), Self::Error> {
         if !mainstem_jobs::step::take_room(self.0) {
             for record in records.iter() {
-                output.reject(&record, "no memory");
+                output.reject(&record, BadRecord::new("no memory"));
             }
         }
         Ok(())
@@ -238,7 +239,7 @@ impl Body for CutShort<'_> {
         self.0.stop();
         records
             .iter()
-            .for_each(|record| output.reject(&record, "cancelled"));
+            .for_each(|record| output.reject(&record, BadRecord::new("cancelled")));
         Ok(())
     }
 }

@@ -13,6 +13,8 @@ use mainstem_jobs::{
     Faults, InputPosition, Job, JobLog, JobSink, JobStatus, LogTopic, MemoryClient, MemoryLog,
     Refused, run_sink,
 };
+use mainstem_plugin::BadRecord;
+use mainstem_problem::describe;
 use mainstem_protocol::Str;
 
 use crate::time::pass;
@@ -51,7 +53,7 @@ impl JobSink for Copier<'_> {
         Ok(self.database.borrow().positions.clone())
     }
 
-    fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, Self::Error> {
+    fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, BadRecord)>, Self::Error> {
         for record in records {
             let value = record.value.as_deref().unwrap();
             let balance = i64::from_be_bytes(*value.first_chunk().unwrap());
@@ -247,10 +249,18 @@ fn a_source_that_ends_inside_a_transaction_leaves_a_warning() {
     let database = copy(Faults::None, async |bank| {
         bank.begin(1, 0).await;
         pass(&bank.log, 60).await;
-        assert!(bank.status.doubt().unwrap().contains("waits for source"));
+        assert!(
+            describe(&bank.status.doubts())
+                .unwrap()
+                .contains("waits for source")
+        );
         assert_eq!(bank.status.written(), 0);
         pass(&bank.log, PARTIAL_WAIT.as_secs().cast_signed()).await;
-        assert!(bank.status.doubt().unwrap().contains("no commit point"));
+        assert!(
+            describe(&bank.status.doubts())
+                .unwrap()
+                .contains("no commit point")
+        );
     });
     assert_eq!(database.sums, [1]);
 }
@@ -262,7 +272,7 @@ fn the_records_of_another_producer_arrive_without_a_warning() {
         bank.log
             .write("b", Some(b"key"), Some(&7_i64.to_be_bytes()));
         bank.status.catch_up().await;
-        assert_eq!(bank.status.doubt(), None);
+        assert_eq!(describe(&bank.status.doubts()), None);
     });
     assert_eq!(database.sums.last(), Some(&8));
 }

@@ -11,6 +11,7 @@ use mainstem_jobs::{
     Faults, InputPosition, Job, JobError, JobSink, JobStatus, LogTopic, MemoryLog, Refused,
     StoredWithRows, run_sink,
 };
+use mainstem_plugin::BadRecord;
 use mainstem_protocol::Str;
 
 const FILE_RECORDS: usize = 10;
@@ -43,7 +44,7 @@ impl JobSink for Store<'_> {
         Ok(Vec::new())
     }
 
-    fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, Infallible> {
+    fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, BadRecord)>, Infallible> {
         self.new.extend_from_slice(records);
         Ok(Vec::new())
     }
@@ -54,7 +55,7 @@ impl JobSink for Store<'_> {
 
     async fn commit(&mut self, positions: &[InputPosition]) -> Result<Vec<Refused>, Infallible> {
         let refused = self.new.extract_if(.., |record| is_refused(record.offset));
-        let refused: Vec<_> = refused.map(|it| (it, "refused".to_owned())).collect();
+        let refused: Vec<_> = refused.map(|it| (it, BadRecord::new("refused"))).collect();
         if refused.is_empty() {
             self.open.extend(self.new.drain(..).map(|it| it.offset));
             while self.open.len() >= FILE_RECORDS {

@@ -11,6 +11,7 @@ use mainstem_jobs::{
     Faults, InputPosition, Job, JobSink, JobStatus, LogTopic, MemoryLog, Refused, StoredWithRows,
     run_sink,
 };
+use mainstem_plugin::BadRecord;
 use mainstem_protocol::Str;
 use mainstem_stdx::SeededRng;
 
@@ -46,11 +47,11 @@ impl JobSink for Service<'_> {
         Ok(Vec::new())
     }
 
-    fn add(&mut self, records: &[Record]) -> io::Result<Vec<(usize, String)>> {
+    fn add(&mut self, records: &[Record]) -> io::Result<Vec<(usize, BadRecord)>> {
         let mut rejected = Vec::new();
         for (at, record) in records.iter().enumerate() {
             match u32::from_be_bytes(record.value.as_deref().unwrap().try_into().unwrap()) {
-                number if number % 50 == 0 => rejected.push((at, "bad".to_owned())),
+                number if number % 50 == 0 => rejected.push((at, BadRecord::new("bad"))),
                 number => self
                     .pending
                     .entry(record.partition)

@@ -9,6 +9,8 @@ use futures::executor::block_on;
 use futures::future::join;
 use mainstem_client::Record;
 use mainstem_jobs::{Faults, InputPosition, Job, JobSink, JobStatus, LogTopic, Refused, run_sink};
+use mainstem_plugin::BadRecord;
+use mainstem_problem::{Problem, ProblemKind};
 use mainstem_protocol::Str;
 
 use crate::time::pass;
@@ -60,12 +62,12 @@ impl JobSink for TableSink {
         Ok(positions)
     }
 
-    fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, Lost> {
+    fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, BadRecord)>, Lost> {
         let mut rejected = Vec::new();
         for (index, record) in records.iter().enumerate() {
             match totals::number(record.value.as_deref()) {
                 Some(number) => self.added.push((record.clone(), number)),
-                None => rejected.push((index, "not a number".to_owned())),
+                None => rejected.push((index, BadRecord::new("not a number"))),
             }
         }
         Ok(rejected)
@@ -78,7 +80,7 @@ impl JobSink for TableSink {
     async fn commit(&mut self, positions: &[InputPosition]) -> Result<Vec<Refused>, Lost> {
         let is_refused = |(_, number): &mut (Record, i64)| is_refused(*number);
         let refused = self.added.extract_if(.., is_refused);
-        let refused = refused.map(|(record, _)| (record, "refused by the table".to_owned()));
+        let refused = refused.map(|(record, _)| (record, BadRecord::new("refused by the table")));
         let refused: Vec<Refused> = refused.collect();
         if !refused.is_empty() {
             self.call(|_| ())?;
@@ -188,7 +190,10 @@ fn a_sink_with_a_long_interval_recovers_at_once() {
     let mut client = log.client(Faults::None);
     let script = async {
         status.catch_up().await;
-        status.interrupt("the cluster was down".to_owned());
+        status.report(Problem::new(
+            ProblemKind::ClusterUnavailable,
+            "the cluster was down",
+        ));
         totals::write(&log, 5..10);
         pass(&log, 10).await;
         status.stop();
@@ -208,7 +213,7 @@ impl JobSink for SlowSink {
         Ok(Vec::new())
     }
 
-    fn add(&mut self, _: &[Record]) -> Result<Vec<(usize, String)>, Lost> {
+    fn add(&mut self, _: &[Record]) -> Result<Vec<(usize, BadRecord)>, Lost> {
         Ok(Vec::new())
     }
 

@@ -14,6 +14,7 @@ use mainstem_jobs::{
     Body, Clock, EventTime, Faults, Job, JobLog, JobState, JobStatus, MemoryLog, Output, Timing,
     run,
 };
+use mainstem_problem::{Problem, ProblemKind};
 use mainstem_protocol::Str;
 
 use crate::totals::number;
@@ -368,7 +369,10 @@ fn a_job_recovers_while_a_partition_waits() {
     };
     job.run(small_pieces, async |status| {
         job.pass(10).await;
-        status.interrupt("the cluster was down".to_owned());
+        status.report(Problem::new(
+            ProblemKind::ClusterUnavailable,
+            "the cluster was down",
+        ));
         job.pass(10).await;
         assert_ne!(status.lag(), 0);
         assert!(!status.is_retrying());

@@ -6,6 +6,7 @@ use std::convert::Infallible;
 use bytes::Bytes;
 use mainstem_client::{NewRecord, RecordList};
 use mainstem_jobs::{Body, Clock, JobState, MemoryLog, Output};
+use mainstem_plugin::BadRecord;
 use mainstem_protocol::Str;
 
 /// Adds up numbers by key, and writes each new total. Rejects everything else.
@@ -27,7 +28,7 @@ impl Body for Totals {
     ) -> Result<(), Infallible> {
         for record in records.iter() {
             let (Some(key), Some(added)) = (record.key, number(record.value)) else {
-                output.reject(&record, "not a number");
+                output.reject(&record, BadRecord::new("not a number"));
                 continue;
             };
             let total = number(state.get(key)).unwrap_or(0) + added;

@@ -257,7 +257,7 @@ fn reply(body: &[u8], may_be_cut: bool) -> Result<Answer, Unusable> {
             ))
         }
         "content_filter" => Err(BadRecord::new("the model's filter has withheld its text")),
-        _ if !is_cut && !FINISHED.contains(&&*reason) => Err(BadRecord(format!(
+        _ if !is_cut && !FINISHED.contains(&&*reason) => Err(BadRecord::new(format!(
             "the model's text may be incomplete, because its finish_reason is \"{reason:.40}\""
         ))),
         _ if content.is_string() => Ok(content.to_string()),

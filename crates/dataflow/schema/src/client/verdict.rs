@@ -31,6 +31,7 @@ impl CompatibilityResult {
     /// The version that the schema conflicts with.
     pub fn old_version(&self) -> Option<i32> {
         self.messages.iter().find_map(|message| {
+            // Foreign text: Confluent's API has the version only in a message.
             message
                 .strip_prefix("{oldSchemaVersion: ")?
                 .strip_suffix('}')?
@@ -43,6 +44,7 @@ impl CompatibilityResult {
     pub fn reasons(&self) -> Vec<IncompatibilityReason<'_>> {
         let mut reasons: Vec<IncompatibilityReason<'_>> = Vec::new();
         for message in &self.messages {
+            // Foreign text: Confluent's API has these details only in its messages.
             match message.split_once(": ") {
                 Some(("{oldSchema" | "{oldSchemaVersion" | "{validateFields", _)) => {}
                 // The roles follow the reasons that they apply to.
@@ -69,6 +71,7 @@ impl CompatibilityResult {
 
 impl<'a> IncompatibilityReason<'a> {
     fn parse(message: &'a str) -> Option<Self> {
+        // Foreign text: Confluent's API has the type only in a message.
         let (rule, rest) = message
             .strip_prefix("{errorType:")?
             .split_once(", description:")?;

@@ -73,6 +73,7 @@ pub(super) fn is_disk_full(error: &(dyn std::error::Error + 'static)) -> bool {
         match error.downcast_ref::<std::io::Error>() {
             Some(error) => matches!(error.kind(), StorageFull | QuotaExceeded),
             // The iceberg crate keeps only the text of the cause.
+            // Foreign text: some libraries keep only the message of the system's error.
             None => error.to_string().contains("No space left on device"),
         }
     })

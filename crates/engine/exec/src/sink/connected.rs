@@ -79,8 +79,9 @@ impl<'a> Connected<'a> {
     }
 
     fn without_secrets(&self, error: Error) -> Error {
+        let address = error.unreachable().map(|it| self.hide(&it));
         match error {
-            Error::Retry(cause) => Error::retry(self.hide(&cause)),
+            Error::Retry(cause) => Error::retry_at(address, self.hide(&cause)),
             Error::Fatal(cause) => Error::fatal(self.hide(&cause)),
             Error::Config(problem) => Error::fatal(self.hide(&renamed(problem))),
             Error::Fenced => Error::Fenced,
@@ -143,19 +144,19 @@ impl mainstem_jobs::JobSink for Connected<'_> {
         prepared.map_err(job_error)
     }
 
-    fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, Error> {
+    fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, plugin::BadRecord)>, Error> {
         let (mut rows, mut rejected) = (Vec::new(), Vec::new());
         for (at, record) in records.iter().enumerate() {
             match self.decoder.push(record) {
                 Ok(()) => rows.resize(self.decoder.rows(), (at, record)),
-                Err(cause) => rejected.push((at, cause.to_string())),
+                Err(cause) => rejected.push((at, cause.into())),
             }
         }
         let changes = self.decoder.finish().map_err(Error::fatal)?;
         for (row, (at, record)) in rows.into_iter().enumerate() {
             let row = self.to.records.record(&changes, row);
             if let Err(cause) = row.and_then(|row| self.put(record, row)) {
-                rejected.push((at, self.hide(&cause)));
+                rejected.push((at, cause.reworded(|it| self.hide(&it))));
             }
         }
         rejected.sort_by_key(|(at, _)| *at);
@@ -188,7 +189,7 @@ impl mainstem_jobs::JobSink for Connected<'_> {
         // The target may refuse both rows of a changed key.
         refused.sort_by_key(|(record, _)| (record.partition, record.offset));
         refused.dedup_by_key(|(record, _)| (record.partition, record.offset));
-        let hide = |(record, cause)| (record, self.hide(&cause));
+        let hide = |(record, cause): Refused| (record, cause.reworded(|it| self.hide(&it)));
         Ok(refused.into_iter().map(hide).collect())
     }
 
@@ -207,6 +208,10 @@ impl mainstem_jobs::JobSink for Connected<'_> {
 
     fn is_retriable(error: &Error) -> bool {
         matches!(error, Error::Retry(_))
+    }
+
+    fn unreachable(error: &Error) -> Option<&str> {
+        error.unreachable()
     }
 
     fn is_fenced(error: &Error) -> bool {

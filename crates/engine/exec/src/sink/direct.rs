@@ -7,6 +7,7 @@ use datafusion::arrow::array::{AsArray, BooleanArray};
 use datafusion::arrow::compute::{filter, filter_record_batch};
 use mainstem_client::{Record, SharedConnections};
 use mainstem_jobs::{InputPosition, JobError, LogTopic, Partitions, Refused};
+use mainstem_plugin::BadRecord;
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_security::Files;
@@ -110,7 +111,7 @@ impl<'a> Direct<'a> {
         for RefusedRow { row, cause } in rows {
             if let (Some(is_kept), Some(record)) = (is_kept.get_mut(row), self.records.get(row)) {
                 *is_kept = false;
-                refused.push((record.clone(), cause));
+                refused.push((record.clone(), BadRecord::new(cause)));
             }
         }
         let mut kept = is_kept.iter();
@@ -171,7 +172,7 @@ impl mainstem_jobs::JobSink for Direct<'_> {
             .map_err(job_error)
     }
 
-    fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, SinkError> {
+    fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, BadRecord)>, SinkError> {
         let mut rejected = Vec::new();
         for (at, record) in records.iter().enumerate() {
             if self.decoder.empties_table(&record.borrowed()) {
@@ -182,7 +183,7 @@ impl mainstem_jobs::JobSink for Direct<'_> {
             }
             match self.decoder.push(record) {
                 Ok(()) => self.records.resize(self.decoder.rows(), record.clone()),
-                Err(cause) => rejected.push((at, cause.to_string())),
+                Err(cause) => rejected.push((at, cause.into())),
             }
         }
         self.decoder.check_width()?;
@@ -218,6 +219,10 @@ impl mainstem_jobs::JobSink for Direct<'_> {
             &self.decoder,
             self.target.as_ref().and_then(TopicTable::warning),
         )
+    }
+
+    fn unreachable(error: &SinkError) -> Option<&str> {
+        error.unreachable()
     }
 
     fn is_fenced(error: &SinkError) -> bool {

@@ -41,7 +41,7 @@ impl ViewBody {
             read.push(changes);
         }
         for (at, cause) in broken {
-            output.reject(&records.get(at).expect("it was read"), cause);
+            output.reject(&records.get(at).expect("it was read"), cause.into());
         }
         let observe = |(own, record): (Option<i64>, _)| {
             own.map_or(Clock::START, |own| clock.observe(&record, own))
@@ -62,13 +62,12 @@ impl ViewBody {
     }
 
     /// Why the result may be wrong. Columns that the view doesn't use don't count.
-    pub(super) fn doubt(&self) -> Option<String> {
+    pub(super) fn doubts(&self) -> Vec<String> {
         let sources = self.decoders.iter().zip(&self.pipeline.sources);
         let doubts = sources
             .flat_map(|((_, decoder), source)| decoder.doubts(&source.columns, self.is_from_start));
         let doubts = doubts.chain(self.lost_digits.map(str::to_owned));
-        let doubts = doubts.chain(self.lasting_doubt.clone());
-        doubts.reduce(|first, next| format!("{first}; {next}"))
+        doubts.chain(self.lasting_doubt.clone()).collect()
     }
 
     /// For each captured table, the doubt about the fields that its schema has lost.

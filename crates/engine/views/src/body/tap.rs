@@ -28,7 +28,8 @@ impl Tap {
                 record.topic
             )
         });
-        let warnings = [rejected, late, output.doubt.clone()].into_iter().flatten();
+        let doubts = (!output.doubts.is_empty()).then(|| output.doubts.join("; "));
+        let warnings = [rejected, late, doubts].into_iter().flatten();
         let warnings = warnings.chain(output.warnings().iter().cloned()).collect();
         *lock(&self.0) = Tapped { changes, warnings };
     }

@@ -1,5 +1,6 @@
 //! What can be wrong with a record, in the words that users see.
 
+use mainstem_plugin::BadRecord;
 use mainstem_schema::wire::SchemaId;
 
 /// Why a record isn't a row.
@@ -85,6 +86,15 @@ pub enum DecodeErrorCause {
         "event time out of range: before 1970, after 9998, or more than a day after the record's timestamp"
     )]
     EventTime,
+}
+
+impl From<DecodeErrorCause> for BadRecord {
+    fn from(cause: DecodeErrorCause) -> Self {
+        match cause {
+            DecodeErrorCause::Truncate => Self::truncate(cause),
+            _ => Self::new(cause),
+        }
+    }
 }
 
 impl DecodeErrorCause {

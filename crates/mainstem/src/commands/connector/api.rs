@@ -11,10 +11,12 @@ impl From<ConnectError> for Failure {
         match error {
             ConnectError::Url => Self::usage(message, "check --connect-url"),
             ConnectError::Unreachable { .. } => Self::Unreachable {
+address: None,
                 message,
                 hint: "start a node, or use another address: --connect-url URL   ·   a secured node needs https:// and --ca FILE".to_owned(),
             },
             ConnectError::Timeout { .. } => Self::Unreachable {
+address: None,
                 message,
                 hint: "wait longer: --timeout 2m".to_owned(),
             },

@@ -122,6 +122,7 @@ fn without_differences(status: &LinkStatus, unknown: i64) -> Result<(), Failure>
         _ => return Ok(()),
     };
     Err(Failure::Unreachable {
+        address: None,
         message: printable(&format!("no difference was found, but {doubt}")),
         hint: "read what can be compared: docs/reconcile.md".to_owned(),
     })

@@ -86,7 +86,11 @@ impl From<DeployError> for Failure {
             }
             DeployError::Stopped { cause, .. } => {
                 let failure = match Self::from(*cause) {
-                    Self::Unreachable { hint, .. } => Self::Unreachable { message, hint },
+                    Self::Unreachable { hint, address, .. } => Self::Unreachable {
+                        message,
+                        hint,
+                        address,
+                    },
                     Self::No { hint, .. } | Self::Use { hint, .. } => Self::No { message, hint },
                     other => other,
                 };

@@ -156,6 +156,7 @@ impl Runner for Remote {
 
 pub(super) fn unreachable(error: &reqwest::Error) -> Failure {
     Failure::Unreachable {
+        address: None,
         message: format!("cannot run SQL on the console: {}", root_cause(error)),
         hint: NAME_THE_CONSOLE.to_owned(),
     }

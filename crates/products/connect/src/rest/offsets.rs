@@ -182,5 +182,5 @@ pub(super) async fn alter(
     });
     let ended = ended.await.unwrap_or_else(|error| Err(error.to_string()));
     ended.map_err(|cause| RequestError::Offsets { connector, cause })?;
-    Ok(lock(&notes).warning.take())
+    Ok(lock(&notes).warning.take().map(|it| it.cause))
 }

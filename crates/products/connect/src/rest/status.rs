@@ -168,7 +168,7 @@ pub(super) async fn summary(call: Call, Path(name): Path<String>) -> Reply {
     Ok(Json(summary))
 }
 
-/// Tells warnings from retries, and adds the last comparison. The standard status can't, because strict clients refuse unknown fields.
+/// Tells warnings from retries, and adds the problems and the last comparison. The standard status can't, because strict clients refuse unknown fields.
 fn mark_warnings(
     summary: &mut Value,
     call: &Call,
@@ -184,13 +184,19 @@ fn mark_warnings(
         if report.is_warning {
             summary["tasks"][index]["is_warning"] = true.into();
         }
-        if let Some(outcome) = report.reconciled {
+        let hide = |text: &str| {
             let audience = Audience::of(topics, name, definition);
-            summary["reconciled"] = json!(outcome.hiding(&|text| call.show_trace(
-                &audience,
-                definition,
-                text.to_owned()
-            )));
+            call.show_trace(&audience, definition, text.to_owned())
+        };
+        if !report.problems.is_empty() {
+            let problems = report
+                .problems
+                .into_iter()
+                .map(|it| json!(it.hiding(&hide)));
+            summary["tasks"][index]["problems"] = problems.collect();
+        }
+        if let Some(outcome) = report.reconciled {
+            summary["reconciled"] = json!(outcome.hiding(&hide));
         }
     }
 }

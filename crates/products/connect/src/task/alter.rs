@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use mainstem_jobs::{InputPosition, JobLog, Outlet, TopicPartition};
 use mainstem_plugin::{Direction, SourceOffset};
+use mainstem_problem::{Problem, ProblemKind};
 
 use super::inputs::find_inputs;
 pub(crate) use super::inputs::partition_key;
@@ -56,7 +57,8 @@ pub(crate) async fn run(
             Err(error) => {
                 let warning = task.describe(&error);
                 tracing::warn!(task = %task.id, "{warning}");
-                lock(&task.notes).warning = Some(warning);
+                lock(&task.notes).warning =
+                    Some(Problem::new(ProblemKind::ConnectorWarning, warning));
             }
         }
     }

@@ -53,7 +53,7 @@ impl KeptAnswers {
             {
                 let key = (transform, call.origin.clone(), call.row.clone());
                 if self.current.insert(key, answer.clone()).is_none() {
-                    let text = answer.as_ref().unwrap_or_else(|cause| &cause.0);
+                    let text = answer.as_ref().unwrap_or_else(|cause| &cause.cause);
                     self.bytes += call.origin.len() + call.row.len() + text.len();
                 }
             }

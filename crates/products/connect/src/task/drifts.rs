@@ -1,7 +1,8 @@
 //! The notes about a source's topics that differ from their tables. Pure. See [`mainstem_jobs::points::notes`].
 
+use mainstem_jobs::points::notes::DriftNote;
 use mainstem_jobs::points::{PointIndex, notes};
-use mainstem_plugin::TopicDrift;
+use mainstem_plugin::{DriftKind, TopicDrift};
 use mainstem_protocol::Str;
 
 struct Noted {
@@ -80,12 +81,12 @@ impl Drifts {
             .iter()
             .filter(|_| !drift.is_recovery())
             .map(|it| format!("; to repair it: {it}"));
-        format!(
-            "{run}.{serial} {}{}",
-            drift.cause,
-            String::from_iter(remedy)
-        )
-        .into()
+        let note = DriftNote {
+            mark: &format!("{run}.{serial}"),
+            is_about_columns: drift.kinds.contains(&DriftKind::Columns),
+            cause: &format!("{}{}", drift.cause, String::from_iter(remedy)),
+        };
+        note.encode()
     }
 }
 
@@ -107,6 +108,7 @@ mod tests {
             let drift = |(topic, version): (&str, &u64)| TopicDrift {
                 is_final: false,
                 topic: topic.to_owned(),
+                kinds: vec![DriftKind::Rows],
                 cause: "it was truncated".to_owned(),
                 version: *version,
             };
@@ -126,6 +128,7 @@ mod tests {
             let drift = TopicDrift {
                 is_final,
                 topic: "a".to_owned(),
+                kinds: vec![DriftKind::Rows],
                 cause: "it was truncated".to_owned(),
                 version: 1,
             };

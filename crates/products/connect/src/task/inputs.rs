@@ -12,6 +12,7 @@ use mainstem_jobs::{
     CommitRange, InputPosition, Inputs, JobLog, LogTopic, Moment, OffsetStore, PositionOverride,
     TopicPartition,
 };
+use mainstem_problem::{Problem, ProblemKind};
 use mainstem_protocol::Str;
 use mainstem_protocol::hash::murmur2;
 use serde_json::Value as Json;
@@ -80,7 +81,7 @@ impl Mark {
             self.loss = Some(format!("{run}{warning}"));
         }
         if let Some(warning) = self.loss.as_ref().and_then(|it| it.strip_prefix(&run)) {
-            lock(&task.notes).warning = Some(warning.to_owned());
+            lock(&task.notes).warning = Some(Problem::new(ProblemKind::RecordsLost, warning));
         }
     }
 

@@ -4,7 +4,7 @@ use mainstem_client::Record;
 use mainstem_plugin::BadRecord;
 use mainstem_protocol::dead_letter::queue::NOT_COPIED;
 use mainstem_protocol::dead_letter::{
-    CLASS, EXCEPTION, JOB, MESSAGE, OFFSET, PARTITION, STAGE, TASK, TOPIC,
+    CLASS, EXCEPTION, JOB, KIND, MESSAGE, OFFSET, PARTITION, STAGE, TASK, TOPIC,
 };
 
 use super::outbox::{Encoded, Outbox};
@@ -96,6 +96,7 @@ impl Rejection {
                 EXCEPTION,
                 "org.apache.kafka.connect.errors.DataException".to_owned(),
             ),
+            (KIND, self.cause.kind.name().to_owned()),
             (MESSAGE, task.describe(&self.cause)),
         ]);
         context
@@ -124,7 +125,7 @@ pub(super) fn cut(task: &Task, letter: &Record, cause: &str, outbox: &mut Outbox
         "the topic refuses the whole letter: {cause}{}",
         place.unwrap_or_default()
     );
-    let kept = [TOPIC, OFFSET, JOB, TASK, STAGE, CLASS, MESSAGE].into_iter();
+    let kept = [TOPIC, OFFSET, JOB, TASK, STAGE, CLASS, KIND, MESSAGE].into_iter();
     let headers = kept
         .filter_map(|name| Some((name, last(name)?)))
         .chain([(NOT_COPIED, note.as_bytes())])

@@ -218,7 +218,7 @@ impl Outbox {
             let rejection = Rejection {
                 stage: "KAFKA_PRODUCE",
                 class: task.plan.connector.class,
-                cause: BadRecord(format!("the topic refuses the record: {cause}")),
+                cause: BadRecord::new(format!("the topic refuses the record: {cause}")),
             };
             rejection.tolerate(task, &record, self);
         }

@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use mainstem_access::{Grant, Operation, Permissions, Resource};
 use mainstem_client::Cluster;
+use mainstem_jobs::points::notes::DriftNote;
 use mainstem_jobs::reconcile::{
     self, ReconcileEnds, ReconcileOutcome, ReconcileRequest, ReconcileVerdict, ResolvedDeadLetters,
 };
 use mainstem_jobs::redrive::{DeadLetterOwner, RedriveProgress};
-use mainstem_plugin::{BadRecord, Context, Direction, Error, FarEnd, TopicDrift};
+use mainstem_plugin::{BadRecord, Context, Direction, Error, FarEnd};
 use mainstem_protocol::Str;
 
 use super::stages::{Failure, Stages};
@@ -74,7 +75,9 @@ impl Comparison {
         }
         // Other causes can hide a change of the columns, as a swap of two tables does. A needless repair is better than a wrong copy,
         // but without automatic repairs, users would be shown differences that don't exist.
-        let may_be_altered = |cause| plan.repairs_drift() || TopicDrift::is_about_columns(cause);
+        let may_be_altered = |note: &str| {
+            plan.repairs_drift() || DriftNote::decode(note).is_some_and(|it| it.is_about_columns)
+        };
         let altered = drifts
             .iter()
             .filter(|(_, entry)| entry.note.as_deref().is_some_and(may_be_altered));
@@ -260,7 +263,7 @@ fn repeatable_stages(plan: &Plan) -> Result<Stages, Error> {
 fn verdict<T>(converted: Result<T, Failure>) -> Result<Result<T, BadRecord>, Error> {
     match converted {
         Ok(done) => Ok(Ok(done)),
-        Err(Failure::Rejected(rejection)) => Ok(Err(BadRecord(rejection.explain()))),
+        Err(Failure::Rejected(rejection)) => Ok(Err(BadRecord::new(rejection.explain()))),
         Err(Failure::Interrupted(error)) => Err(error),
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Mutex;
 
 use mainstem_jobs::background;
 use mainstem_jobs::reconcile::{ReconcileRequest, ReconcileVerdict};
+use mainstem_problem::{Problem, ProblemKind};
 use mainstem_stdx::{Backoff, lock};
 
 use super::reconcile::Comparison;
@@ -25,9 +26,8 @@ pub(crate) fn schedule(task: &Task, comparison: Comparison) {
         });
     });
     if let Err(error) = started {
-        (task.status).warn(format!(
-            "the repair of drifted topics got no thread: {error}"
-        ));
+        let cause = format!("the repair of drifted topics got no thread: {error}");
+        task.status.report(Problem::new(ProblemKind::Other, cause));
     }
 }
 

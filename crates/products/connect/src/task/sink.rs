@@ -246,6 +246,10 @@ impl JobSink<Rejection> for Converting<'_> {
         matches!(error, Error::Retry(_))
     }
 
+    fn unreachable(error: &Error) -> Option<&str> {
+        error.unreachable()
+    }
+
     fn is_fenced(error: &Error) -> bool {
         matches!(error, Error::Fenced)
     }

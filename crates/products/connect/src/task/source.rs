@@ -9,6 +9,7 @@ use mainstem_convert::json::{DecimalFormat, write_plain};
 use mainstem_jobs::JobLog;
 use mainstem_jobs::limits::{COMMIT_PAUSE, STEP_TIME};
 use mainstem_plugin::{Datum, Record, Source};
+use mainstem_problem::{Problem, ProblemKind};
 use mainstem_protocol::Str;
 
 use super::calling::{origin_in_source, transform_all};
@@ -220,7 +221,11 @@ impl Running<'_> {
         let repair = self.tell_readers(log).await?;
         let warning = self.source.warning().map(|it| it + &repair);
         let mut notes = lock(&task.notes);
-        notes.warning = warning.map(|warning| task.describe(&warning));
+        let kind = match self.source.drifts() {
+            [] => ProblemKind::ConnectorWarning,
+            _ => ProblemKind::Drifted,
+        };
+        notes.warning = warning.map(|warning| Problem::new(kind, task.describe(&warning)));
         (notes.snapshot, notes.has_committed) = (self.source.snapshot_progress(), true);
         Ok(())
     }

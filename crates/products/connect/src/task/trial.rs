@@ -143,7 +143,7 @@ impl Run {
                 Err(error) => tried.findings.push(Finding::new(error)),
             }
         }
-        causes.extend(tried.refused.into_iter().map(|cause| cause.0));
+        causes.extend(tried.refused.into_iter().map(|cause| cause.cause));
         for record in tried.records.into_iter().take(TRIAL_RECORDS) {
             self.report.records += 1;
             causes.extend(stages.transform(record).err().map(|it| it.explain()));

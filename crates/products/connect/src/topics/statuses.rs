@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_client::Record;
 use mainstem_jobs::reconcile::ReconcileOutcome;
+use mainstem_problem::Problem;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -41,6 +42,9 @@ pub(crate) struct Report {
     /// The trace is only a warning: the task works. Kafka Connect doesn't have this field, and ignores it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_warning: bool,
+    /// The problems of a running task, which the trace sums up. Kafka Connect ignores this field too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) problems: Vec<Problem>,
     /// The last scheduled comparison. Kafka Connect ignores this field too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) reconciled: Option<ReconcileOutcome>,
@@ -73,6 +77,7 @@ impl Statuses {
             state,
             trace: None,
             is_warning: false,
+            problems: Vec::new(),
             ..report
         }
     }

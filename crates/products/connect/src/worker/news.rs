@@ -65,6 +65,7 @@ pub(super) fn unassigned(stored: &Statuses) -> Vec<Entry> {
     let entries = assigned.map(|(task, report)| {
         let mut report = report.clone();
         (report.state, report.trace, report.is_warning) = (State::Unassigned, None, false);
+        report.problems.clear();
         statuses::task(task, Some(&report))
     });
     entries.collect()
@@ -88,6 +89,7 @@ fn connector_news(configs: &Configs, stored: &Statuses, address: &str) -> Vec<En
             state: definition.target.into(),
             trace: None,
             is_warning: false,
+            problems: Vec::new(),
             reconciled: None,
             worker_id: address.to_owned(),
             generation: definition.generation,

@@ -9,6 +9,7 @@ use mainstem_jobs::recheck;
 use mainstem_jobs::reconcile::ReconcileRequest;
 use mainstem_jobs::worker::{Activity, Slot};
 use mainstem_jobs::{ClusterLog, DescriptorNeeds, Descriptors, JobStatus, RunningJob};
+use mainstem_problem::{Problem, ProblemKind, describe};
 use mainstem_protocol::Str;
 use mainstem_stdx::lock;
 
@@ -146,14 +147,20 @@ pub(super) fn report(slot: &Slot<Run>, address: &str) -> Report {
     let noted = lock(&slot.task.notes).warning.clone();
     let refused = lock(&slot.task.notes).refused_letters;
     let of_letters = (refused > 0).then(|| format!("dead letters that are cut or left out, because their topic refuses them: {refused}; raise its max.message.bytes, or remove its contract"));
-    let of_sink = slot.status().and_then(JobStatus::doubt);
-    let warnings = noted.into_iter().chain(of_sink).chain(of_letters);
-    let warning = warnings.reduce(|all, next| format!("{all}; {next}"));
+    let of_letters = of_letters.map(|cause| Problem::new(ProblemKind::ConnectorWarning, cause));
+    let of_job = slot.status().map(JobStatus::problems).unwrap_or_default();
+    let doubts = of_job.iter().filter(|it| it.kind.is_doubt());
+    let warning = describe(noted.iter().chain(doubts).chain(&of_letters));
     let warning = warning.filter(|_| works);
+    let problems = match state {
+        State::Running => noted.into_iter().chain(of_job).chain(of_letters).collect(),
+        _ => Vec::new(),
+    };
     Report {
         state,
         is_warning: warning.is_some(),
         trace: problem.or(warning),
+        problems,
         reconciled: slot.status().and_then(JobStatus::reconciled),
         worker_id: address.to_owned(),
         generation: slot.task.position,

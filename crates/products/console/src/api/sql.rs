@@ -64,6 +64,9 @@ enum SqlLine {
         /// Set if the statement only needs the user's consent: the SQL that confirms it, and runs the remaining statements.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         confirmed: Option<Box<str>>,
+        /// True if the statement makes a change, but the request is read-only.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        needs_write: bool,
     },
 }
 
@@ -93,6 +96,7 @@ async fn run(
 
 fn error_line(error: ApiError) -> String {
     json_line(&SqlLine::Error {
+        needs_write: false,
         error,
         place: None,
         confirmed: None,
@@ -139,6 +143,7 @@ fn lines(step: Step) -> Result<Vec<SqlLine>, ArrowError> {
                 },
             ),
             confirmed: error.confirmed.clone(),
+            needs_write: error.fault == mainstem_sql::ErrorClass::ReadOnly,
             error: error.into(),
         },
     }])

@@ -28,29 +28,18 @@ pub enum RuleOrigin {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RuleError {
     /// The name isn't valid.
-    #[error(
-        "a name starts with a letter or digit, and has at most {NAME_BYTES} letters, digits, \"-\", \"_\" and \".\""
-    )]
     Name,
     /// The name appears twice in a file.
-    #[error("the file has two rules with this name; rename one")]
     Duplicate,
     /// A new rule has no metric.
-    #[error("a new rule needs the key \"metric\"")]
     NoMetric,
     /// A rule on records has the keys of a rule on a metric, or lacks its topic.
-    #[error(
-        "to raise an alert from records, name one \"topic\", without \"metric\" and \"subject\""
-    )]
     Topic,
     /// The definition seems to change a rule, but its name has a typo.
-    #[error("there is no such rule to change; did you mean {0:?}?")]
     Misspelled(String),
     /// There is no threshold, or there are two.
-    #[error("a rule needs either \"above\" or \"below\"")]
     Threshold,
     /// A quantity can't be read.
-    #[error("{text:?} isn't valid here; write {examples}")]
     Quantity {
         /// The quantity.
         text: String,
@@ -58,13 +47,48 @@ pub enum RuleError {
         examples: &'static str,
     },
     /// The name of a label isn't valid.
-    #[error(
-        "{0:?} can't be a label; use letters, digits and \"_\", and none of {RESERVED_LABELS:?}"
-    )]
     Label(String),
     /// `regular_only` is set for other subjects than topics.
-    #[error("\"regular_only\" needs a metric of topics")]
     NotTopics,
+}
+
+impl RuleError {
+    /// What is wrong.
+    pub fn cause(&self) -> String {
+        match self {
+            Self::Name => format!("a name starts with a letter or digit, and has at most {NAME_BYTES} letters, digits, \"-\", \"_\" and \".\""),
+            Self::Duplicate => "the file has two rules with this name".to_owned(),
+            Self::NoMetric => "a new rule needs the key \"metric\"".to_owned(),
+            Self::Topic => "to raise an alert from records, name one \"topic\", without \"metric\" and \"subject\"".to_owned(),
+            Self::Misspelled(_) => "there is no such rule to change".to_owned(),
+            Self::Threshold => "a rule needs either \"above\" or \"below\"".to_owned(),
+            Self::Quantity { text, .. } => format!("{text:?} isn't valid here"),
+            Self::Label(name) => format!("{name:?} can't be a label"),
+            Self::NotTopics => "\"regular_only\" needs a metric of topics".to_owned(),
+        }
+    }
+
+    /// What to do, unless the cause says it.
+    pub fn remedy(&self) -> Option<String> {
+        Some(match self {
+            Self::Duplicate => "rename one".to_owned(),
+            Self::Misspelled(near) => format!("did you mean {near:?}?"),
+            Self::Quantity { examples, .. } => format!("write {examples}"),
+            Self::Label(_) => {
+                format!("use letters, digits and \"_\", and none of {RESERVED_LABELS:?}")
+            }
+            _ => return None,
+        })
+    }
+}
+
+impl std::fmt::Display for RuleError {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.remedy() {
+            Some(remedy) => write!(out, "{}; {remedy}", self.cause()),
+            None => out.write_str(&self.cause()),
+        }
+    }
 }
 
 /// A rule with all overrides applied.

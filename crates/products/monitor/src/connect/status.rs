@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use mainstem_jobs::reconcile::ReconcileOutcome;
+use mainstem_problem::Problem;
 use mainstem_stdx::HIDDEN;
 use serde::Deserialize;
 use serde_json::Value;
@@ -59,6 +60,7 @@ pub(super) fn describe(
         error: own
             .error
             .or_else(|| tasks.iter().find_map(|task| task.error.clone())),
+        problems: problems(status, config),
         tasks,
         topics: topics.into_iter().map(str::to_owned).collect(),
         target: TARGETS.split(' ').find_map(|name| config.place(name)),
@@ -80,6 +82,14 @@ pub(super) fn describe(
             .collect(),
         ..Connector::default()
     }
+}
+
+fn problems(status: &Value, config: &SecretConfig) -> Vec<Problem> {
+    let stored = items(&status["tasks"]).flat_map(|task| items(&task["problems"]));
+    let problems = stored.flat_map(Problem::deserialize);
+    problems
+        .map(|it| it.hiding(&|text| config.hide(text)))
+        .collect()
 }
 
 fn task(status: &Value, config: &SecretConfig) -> ConnectorTask {

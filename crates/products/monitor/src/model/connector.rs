@@ -1,5 +1,7 @@
 //! A connector and its tasks. No text here contains a secret of its configuration.
 
+use mainstem_problem::Problem;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +18,9 @@ pub struct Connector {
     pub state: ConnectorState,
     /// The connector's own error, or else the first error of a task.
     pub error: Option<String>,
+    /// The problems of its running tasks. Apache Kafka Connect doesn't report them.
+    #[serde(skip)]
+    pub problems: Vec<Problem>,
     pub tasks: Vec<ConnectorTask>,
     /// The topics that a sink reads or a source writes.
     pub topics: Vec<String>,

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use mainstem_problem::Problem;
+
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -40,6 +42,9 @@ pub struct Job {
     pub event_time: Option<JobEventTime>,
     /// Why it failed, or the last problem that needs attention.
     pub problem: Option<String>,
+    /// The same as data, without a failure.
+    #[serde(skip)]
+    pub problems: Vec<Problem>,
     /// Null unless `reconcile.interval` has led to a comparison.
     pub reconciled: Option<Reconciled>,
     /// Its statement, without passwords.

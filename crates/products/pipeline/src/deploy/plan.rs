@@ -135,12 +135,37 @@ impl Plan {
     }
 
     pub(super) fn object(&mut self, risk: Risk, cause: String, remedy: impl Into<String>) {
-        if self.blockers.iter().all(|known| known.cause != cause) {
-            self.blockers.push(PlanBlocker {
-                risk,
-                cause,
-                remedy: remedy.into(),
-            });
+        self.block(PlanBlocker {
+            risk,
+            cause,
+            remedy: remedy.into(),
+            restarted: None,
+        });
+    }
+
+    /// Adds a blocker that holds only if `job` starts over. See [`Self::treat`].
+    pub(super) fn object_to_restart(
+        &mut self,
+        job: &str,
+        risk: Risk,
+        cause: String,
+        remedy: impl Into<String>,
+    ) {
+        self.block(PlanBlocker {
+            risk,
+            cause,
+            remedy: remedy.into(),
+            restarted: Some(job.to_owned()),
+        });
+    }
+
+    fn block(&mut self, blocker: PlanBlocker) {
+        if self
+            .blockers
+            .iter()
+            .all(|known| known.cause != blocker.cause)
+        {
+            self.blockers.push(blocker);
         }
     }
 }

@@ -38,11 +38,10 @@ pub(super) fn read(
                 "rename this one",
             );
         } else if let Err(error) = set.add(definition.clone(), RuleOrigin::Stored) {
-            let error = error.to_string();
-            let (cause, remedy) = error
-                .split_once("; ")
-                .unwrap_or((&error, "correct the rule; see docs/pipelines/reference.md"));
-            reader.report(place, format!("alert {name}: {cause}"), remedy);
+            let remedy = error
+                .remedy()
+                .unwrap_or_else(|| "correct the rule; see docs/pipelines/reference.md".to_owned());
+            reader.report(place, format!("alert {name}: {}", error.cause()), remedy);
         }
     }
     all.into_iter().map(|(_, definition)| definition).collect()

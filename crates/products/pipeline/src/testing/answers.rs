@@ -58,7 +58,7 @@ impl Answers {
             };
             match all.get(function).into_iter().flatten().find(matches) {
                 Some(entry) => entry.answer.clone(),
-                None => Err(BadRecord(format!(
+                None => Err(BadRecord::new(format!(
                     "the test has no answer for {row}; add one to \"functions\""
                 ))),
             }
@@ -68,7 +68,7 @@ impl Answers {
 
 fn entry(reader: &mut Reader, row: &Node) -> Option<Entry> {
     let answer = match row.get("_error") {
-        Some(cause) => Err(BadRecord(plain(cause))),
+        Some(cause) => Err(BadRecord::new(plain(cause))),
         None => Ok(json(reader.require(row, "_result", "0.5")?)),
     };
     let arguments = reader.entries(Some(row)).iter();

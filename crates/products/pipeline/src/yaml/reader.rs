@@ -39,7 +39,10 @@ impl Reader {
 
     pub(crate) fn report_secret(&mut self, place: &Place) {
         let remedy = "write ${env:NAME} or ${file:/path} instead; if the file was ever committed, change the secret";
-        self.report(place, secrets::PROBLEM, remedy);
+        self.problems.push(Diagnostic {
+            is_secret: true,
+            ..Diagnostic::error(place, secrets::PROBLEM, remedy)
+        });
     }
 
     /// The entries of a map with free keys.

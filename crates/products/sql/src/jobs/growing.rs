@@ -3,6 +3,7 @@
 use futures::future::LocalBoxFuture;
 use mainstem_client::ClusterOptions;
 use mainstem_jobs::{JobError, JobStatus};
+use mainstem_problem::{Problem, ProblemKind, Subject};
 use mainstem_rows::schema::{ColumnType, TopicSchema, identifier};
 use mainstem_syntax::error::{SqlError, Unavailable};
 use mainstem_syntax::statement::kind_of;
@@ -61,9 +62,13 @@ impl Growth {
                 return ended;
             };
             let (source, changes) = (identifier(&narrow.topic), changes(narrow, wide));
-            status.interrupt(format!(
-                "waiting until {source} has wider columns: {changes}"
-            ));
+            let report = |kind, cause: String| {
+                status.report(Problem::new(kind, cause).about(Subject::topic(&narrow.topic)));
+            };
+            report(
+                ProblemKind::WaitsForWidening,
+                format!("waiting until {source} has wider columns: {changes}"),
+            );
             let widened = status.unless_stopped(widen(cluster.clone(), both)).await;
             if let Some(Err(error)) = widened
                 && error.cluster != Some(Unavailable::Unreachable)
@@ -82,10 +87,13 @@ impl Growth {
                     ),
                     false => format!("CREATE OR REPLACE {}", kind_of(narrow)),
                 };
-                status.warn(format!(
-                    "records that need {changes} are dead letters{or_cut}; {source} can't get that by itself, because {}; to change it: {remedy}",
-                    error.message
-                ));
+                report(
+                    ProblemKind::ColumnsTooNarrow,
+                    format!(
+                        "records that need {changes} are dead letters{or_cut}; {source} can't get that by itself, because {}; to change it: {remedy}",
+                        error.message
+                    ),
+                );
                 status.recover();
                 return start(None).await;
             }

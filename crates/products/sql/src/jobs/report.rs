@@ -1,6 +1,7 @@
 //! What workers tell about their jobs, in a compacted topic. Sessions, dashboards and alerts read it.
 
 mod pace;
+mod previous;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,6 +13,7 @@ use mainstem_client::{
 use mainstem_exec::topics::create_topic;
 use mainstem_jobs::reconcile::ReconcileOutcome;
 use mainstem_jobs::{EventTime, JobStatus};
+use mainstem_problem::{Problem, ProblemKind, describe};
 use mainstem_protocol::Str;
 use mainstem_syntax::error::SqlError;
 use serde::{Deserialize, Serialize};
@@ -93,12 +95,9 @@ pub struct JobReport {
     pub event_time: Option<TimeReport>,
     /// Why it failed, or the last problem that needs attention.
     pub problem: Option<String>,
-    /// The part of the problem that says why its rows may be wrong.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub doubt: Option<String>,
-    /// The part of the problem that says which records it has missed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub loss: Option<String>,
+    /// Everything that is wrong, except a failure. Code decides by these, and `problem` is for people.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<Problem>,
     /// True until a view has processed the records that were there at its start.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_filling: bool,
@@ -152,6 +151,26 @@ impl JobReport {
         problem.filter(|_| self.state == JobState::Failed)
     }
 
+    /// The text of the newest interruption without its remedy, or else that of the report.
+    pub(crate) fn hindrance(&self) -> Option<String> {
+        let interruption = self.problems.iter().rfind(|it| it.is_interruption());
+        interruption
+            .map(Problem::headline)
+            .or_else(|| self.problem.clone())
+    }
+
+    /// The newest warning about records that it has missed.
+    pub(crate) fn loss(&self) -> Option<&Problem> {
+        self.problems
+            .iter()
+            .rfind(|it| it.kind == ProblemKind::RecordsLost)
+    }
+
+    /// Why its rows may be wrong.
+    pub(crate) fn doubt(&self) -> Option<String> {
+        describe(self.problems.iter().filter(|it| it.kind.is_doubt()))
+    }
+
     /// The failure of a definition that this release can't read. It needs no worker.
     pub(crate) fn of_unreadable(name: &str, definition: &Definition) -> Option<Self> {
         Some(Self {
@@ -164,7 +183,10 @@ impl JobReport {
 
     /// Reads a stored report. An unreadable one counts as a failure, so that nobody waits for it.
     pub(crate) fn decode(stored: &[u8]) -> Self {
-        VERSION.decode(stored).unwrap_or_else(|cause| Self {
+        let report = VERSION
+            .decode(stored)
+            .map(|report| previous::with_problems(report, stored));
+        report.unwrap_or_else(|cause| Self {
             worker_id: field(stored, "worker_id"),
             worker: field(stored, "worker"),
             run: field(stored, "run"),
@@ -205,8 +227,7 @@ impl JobReport {
             dead_letters: status.dead_letters(),
             event_time: status.event_time().map(TimeReport::new),
             problem: failure.or_else(|| status.open_problem()),
-            doubt: status.doubt(),
-            loss: status.loss(),
+            problems: status.problems(),
             is_filling: status.is_filling(),
             snapshot: None,
             reconciled: status.reconciled(),
@@ -295,7 +316,9 @@ impl Reporter {
                 create_topic(&self.cluster, REPORTS, &CONFIGS).await?;
                 self.topic_exists = true;
             }
-            let value = VERSION.encode(&report).unwrap_or_default(); // all keys are text
+            let value = VERSION
+                .encode(&previous::StoredReport::new(&report))
+                .unwrap_or_default(); // all keys are text
             let record = NewRecord::new(&topic, Some(name.as_bytes()), Some(&value));
             deliveries.push(self.producer.send(record).await?);
         }

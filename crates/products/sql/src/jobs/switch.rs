@@ -23,6 +23,7 @@ use std::time::{Duration, Instant};
 use mainstem_client::{Cluster, ClusterOptions, LogTable, when};
 use mainstem_exec::topics;
 use mainstem_jobs::{JobStatus, TopicPartition, grow_topic};
+use mainstem_problem::{Problem, ProblemKind};
 use mainstem_syntax::error::SqlError;
 
 use super::owners::Owners;
@@ -65,7 +66,7 @@ pub(crate) async fn run(
         Ok::<_, SqlError>(())
     };
     while let Some(Err(error)) = status.unless_stopped(Box::pin(attempt())).await {
-        status.interrupt(error.message);
+        status.report(Problem::new(ProblemKind::SwitchBlocked, error.message));
         status.unless_stopped(tokio::time::sleep(RETRY)).await;
     }
     // The worker stops the job when it sees the new definitions.

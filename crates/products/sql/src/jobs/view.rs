@@ -17,6 +17,7 @@ use mainstem_exec::calls::{ServiceOptions, Services};
 use mainstem_exec::grants::view_grants;
 use mainstem_exec::view_job::run_view;
 use mainstem_jobs::{Body, GroupPlan, Job, JobError, JobHost, JobStatus, Relay, RunningGroupGuard};
+use mainstem_problem::{Problem, ProblemKind};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_rows::schema::{Format, TopicSchema};
@@ -357,14 +358,13 @@ impl View {
             group,
         } = &self.surroundings;
         first.wait_for(upstream);
-        status.set_doubt(
-            first
-                .lasting_doubt
-                .as_ref()
-                .map(|it| format!("{}: {it}", self.name)),
-        );
+        let doubt = first
+            .lasting_doubt
+            .as_ref()
+            .map(|cause| Problem::new(ProblemKind::SuspectResults, cause).reported_by(&self.name));
+        status.set_doubts(doubt.as_slice());
         if let Some(doubt) = self.doubt() {
-            status.warn(doubt);
+            status.report(Problem::new(ProblemKind::OldRules, doubt));
         }
         let job = self.job(&first);
         if !snapshots::await_first(&host, (&job, origins), &status).await {

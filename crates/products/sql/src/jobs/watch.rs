@@ -100,6 +100,11 @@ impl JobWatch {
                     is_paused: definition.is_paused,
                     report: current.map(|report| JobReport {
                         problem: report.problem.as_deref().map(hide_passwords),
+                        problems: report
+                            .problems
+                            .iter()
+                            .map(|it| it.clone().hiding(&hide_passwords))
+                            .collect(),
                         ..report
                     }),
                     causes: causes.unwrap_or_default(),

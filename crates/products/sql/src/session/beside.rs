@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use mainstem_client::{Cluster, OffsetSpec, when};
-use mainstem_jobs::WAITS_FOR_VIEW;
+use mainstem_problem::ProblemKind;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Name, ReplaceConsent};
@@ -137,7 +137,10 @@ impl Session {
                 return Err(error);
             }
             let blocker = blocker.filter(|_| duration > BLOCKER_TIME_MAX);
-            if let Some(cause) = blocker.or_else(|| failed_input(&all, &steps, &reports)) {
+            if let Some(cause) = blocker
+                .map(str::to_owned)
+                .or_else(|| failed_input(&all, &steps, &reports))
+            {
                 let error = SqlError::new(format!("{root} isn't replaced yet: {cause}"));
                 return Err(error.hint("it continues once that is repaired; see SHOW JOBS"));
             }
@@ -160,9 +163,8 @@ impl Session {
             && report.state == JobState::Retrying
             && hindered > FLINK_FIRST_CONTACT
             && flink::is_untried(&self.connected().await?.cluster, &built.job).await?;
-        let cause = report.failure();
-        let cause = cause.or(report.problem.as_deref().filter(|_| is_unanswered));
-        Ok(cause.map(|it| it.trim_end_matches("; retrying").to_owned()))
+        let failure = report.failure().map(str::to_owned);
+        Ok(failure.or(report.hindrance().filter(|_| is_unanswered)))
     }
 
     pub(super) async fn cancel(&mut self, name: &Name) -> Result<StatementResult, SqlError> {
@@ -316,16 +318,17 @@ fn blocker<'a>(
 }
 
 /// The problem of a next version that waits for a failed view.
-fn failed_input<'a>(
+fn failed_input(
     all: &Catalog,
     steps: &[(&str, &Definition, &Next)],
-    reports: &'a BTreeMap<String, JobReport>,
-) -> Option<&'a str> {
+    reports: &BTreeMap<String, JobReport>,
+) -> Option<String> {
     steps.iter().find_map(|(.., next)| {
-        let doubt = report_of(next, reports)?.doubt.as_deref();
+        let mut problems = report_of(next, reports)?.problems.iter();
+        let waits = problems.find(|it| it.kind == ProblemKind::WaitsForView)?;
         let has_failed = |name: &String| reports.get(name).and_then(JobReport::failure).is_some();
         let origins = || all.origins(next.definition.reads.clone());
-        doubt.filter(|it| it.contains(WAITS_FOR_VIEW) && origins().iter().any(has_failed))
+        origins().iter().any(has_failed).then(|| waits.to_string())
     })
 }
 

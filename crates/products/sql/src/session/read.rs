@@ -277,13 +277,14 @@ impl Session {
             let report = reports.get(name).filter(|it| it.run == job.run());
             let doubts = report
                 .into_iter()
-                .flat_map(|it| it.loss.iter().chain(&it.doubt));
+                .flat_map(|it| [it.loss().map(ToString::to_string), it.doubt()]);
             let all = filling
                 .get(name)
                 .into_iter()
                 .chain(gaps.get(name))
-                .chain(doubts);
-            old.or_else(|| all.cloned().reduce(|all, next| format!("{all}; {next}")))
+                .cloned()
+                .chain(doubts.flatten());
+            old.or_else(|| all.reduce(|all, next| format!("{all}; {next}")))
         };
         Ok(names.iter().filter(is_job).filter_map(warning).collect())
     }

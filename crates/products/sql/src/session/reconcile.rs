@@ -40,10 +40,10 @@ impl Session {
                 Subject::View(_) => Vec::new(),
             };
             let mut outcome = comparison.run(request).await;
-            for cause in &mut outcome.unchecked {
-                if secrets.iter().any(|it| cause.starts_with(&it.to_string())) {
-                    cause.push_str("; this comparison runs on your machine, so provide it there");
-                }
+            if let [cause] = &mut outcome.unchecked[..]
+                && secrets.iter().any(|it| it.is_missing(&Files::Anywhere))
+            {
+                cause.push_str("; this comparison runs on your machine, so provide it there");
             }
             Ok(outcome)
         })

@@ -221,7 +221,7 @@ impl Session {
         }
         let lossy = Vec::from_iter(listings.iter().filter_map(|job| {
             let report = job.report.as_ref()?;
-            let loss = report.loss.as_ref().map(|_| "has missed records");
+            let loss = report.loss().map(|_| "has missed records");
             Some((
                 job.name.clone(),
                 loss.or(report.failure().map(|_| "has failed"))?,

@@ -91,7 +91,7 @@ impl Session {
             let loading = points.first_snapshot(topic).filter(|_| rows.is_table()).map(|connector| {
                 format!("topic {topic} may lack rows, because connector {connector} hasn't completed its first snapshot")
             });
-            let warning = loading.or_else(|| points.drift(topic)).map(|it| {
+            let warning = loading.or_else(|| Some(points.drift(topic)?.cause)).map(|it| {
                 match allows_topic(&self.rights, Operation::Read, topic) {
                     true => it,
                     false => "the rows may be wrong, because a captured table that they come from may differ from its database".to_owned(),

@@ -94,14 +94,14 @@ impl Session {
             if flink::is_accepted(&cluster, job).await? {
                 return Ok(None);
             }
-            let problem = report.and_then(|it| it.problem);
+            let problem = report.and_then(|it| it.hindrance());
             let is_unanswered = problem.is_some()
                 && hindered.get_or_insert_with(Instant::now).elapsed() > FLINK_FIRST_CONTACT
                 && flink::is_untried(&cluster, job).await?;
             if is_unanswered || began.elapsed() > FLINK_WAIT {
                 let cause = problem.as_deref();
                 let cause = cause.unwrap_or("no worker has submitted its job in time");
-                return Ok(Some(cause.trim_end_matches("; retrying").to_owned()));
+                return Ok(Some(cause.to_owned()));
             }
             tokio::time::sleep(10 * GLANCE).await;
         }

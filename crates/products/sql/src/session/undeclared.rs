@@ -348,6 +348,7 @@ pub(super) fn left_out(name: &str, catalog: &Catalog, report: &JobReport) -> Opt
         let schema = catalog.get(input).and_then(|it| it.schema.as_ref());
         schema.iter().flat_map(|it| &it.columns).any(|column| {
             let quoted = format!("\"{}\"", column.name);
+            // Stored text: a job's state counts its dead letters by their causes, which begin with the column.
             causes.iter().any(|cause| cause.starts_with(&quoted))
         })
     };
@@ -403,6 +404,7 @@ pub(super) fn with_later_columns(
 
 /// Explains how to get a file's text back, if the query may have failed because it expects text.
 pub(super) fn with_way_to_text(error: SqlError, typed_topics: &[String]) -> SqlError {
+    // Foreign text: DataFusion names the types of arguments only in its messages.
     let involves_text = error.fault == ErrorClass::Text || error.message.contains("TEXT");
     let Some(topic) = typed_topics.first().filter(|_| involves_text) else {
         return error;

@@ -38,9 +38,9 @@ impl Merger {
                 let row = after(&record);
                 if let Err(error) = self.obey(row, records, &mut merged) {
                     let id = row.first().and_then(Value::as_str).unwrap_or_default();
-                    self.plan.report(
+                    self.plan.skipped.add_signal(
                         &format!("signal {id:?}"),
-                        format!("ignored, because {error}"),
+                        &format!("ignored, because {error}"),
                     );
                 }
             }

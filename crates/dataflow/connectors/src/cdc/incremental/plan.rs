@@ -11,11 +11,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
 use super::signal::{BadSignal, Condition, Selector, Signal, matcher};
-use crate::cdc::limits::{LISTED_MAX, PLAN_BYTES_MAX, PROBLEM_BYTES_MAX};
+use super::skipped::SkippedList;
+use crate::cdc::limits::PLAN_BYTES_MAX;
 
 const VERSION: u64 = 1;
-/// Marks the stored problems that leave a copy incomplete.
-const FAILED: &str = "its incremental snapshot failed";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
@@ -23,8 +22,8 @@ pub struct Plan {
     /// A table of the first request.
     pub current: Option<TableCopy>,
     pub is_paused: bool,
-    /// The latest signals and tables that were skipped, each with the reason.
-    pub problems: VecDeque<String>,
+    #[serde(flatten)]
+    pub skipped: SkippedList,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,7 +83,7 @@ impl Plan {
             Signal::Pause => self.is_paused = true,
             Signal::Resume => {
                 self.is_paused = false;
-                self.problems.clear();
+                self.skipped = SkippedList::default();
             }
             Signal::Log => {}
         }
@@ -108,9 +107,9 @@ impl Plan {
                         .map(String::as_str)
                         .any(matcher(from_ref(selector)))
                     {
-                        self.report(
+                        self.skipped.add_signal(
                             &selector.0,
-                            "a signal names this, but it matches no captured table",
+                            &"a signal names this, but it matches no captured table",
                         );
                     }
                 }
@@ -126,39 +125,15 @@ impl Plan {
     pub fn advance(&mut self, cursor: Option<Cursor>) -> Option<String> {
         self.current.as_mut()?.cursor = cursor;
         let table = self.current.take_if(|copy| copy.cursor.is_none())?.table;
-        let subject = format!("{table}: ");
-        self.problems
-            .retain(|problem| !problem.starts_with(&subject));
+        self.skipped.forget(&table);
         Some(table)
     }
 
     /// Gives up the current table.
     pub fn skip(&mut self, cause: impl Display) {
         if let Some(copy) = self.current.take() {
-            self.report(&copy.table, format!("{FAILED}: {cause}"));
+            self.skipped.add_table(&copy.table, &cause);
         }
-    }
-
-    pub fn report(&mut self, subject: &str, problem: impl Display) {
-        let mut text = format!("{subject:.200}: {problem}");
-        text.truncate(text.floor_char_boundary(PROBLEM_BYTES_MAX));
-        tracing::warn!("{text}");
-        self.problems.retain(|known| *known != text);
-        if self.problems.len() >= LISTED_MAX {
-            self.problems.pop_front();
-        }
-        self.problems.push_back(text);
-    }
-
-    /// The problems, each with its remedy.
-    pub fn warnings(&self) -> impl Iterator<Item = String> {
-        self.problems.iter().map(|problem| {
-            let remedy = match problem.contains(FAILED) {
-                true => "The copy is incomplete. Remove the cause, and send execute-snapshot again",
-                false => "Correct the signal, and send it again",
-            };
-            format!("{problem}. {remedy}. A resume-snapshot signal clears this warning, but copies nothing")
-        })
     }
 
     /// `state` and `table` are for people and scripts that watch the progress.

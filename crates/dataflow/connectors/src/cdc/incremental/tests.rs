@@ -91,7 +91,7 @@ fn signals_decide_what_is_copied() {
     for (steps, expected, problem) in cases {
         let (merger, copied) = run(&[*steps, &["next"; 6]].concat());
         assert_eq!(copied.join(" "), *expected, "{steps:?}");
-        let problems = String::from_iter(merger.plan.problems);
+        let problems = String::from_iter(merger.plan.skipped.warnings());
         assert!(
             problems.contains(problem) && problems.is_empty() == problem.is_empty(),
             "{steps:?}: {problems}"
@@ -103,11 +103,11 @@ fn signals_decide_what_is_copied() {
 fn a_copy_that_was_given_up_asks_for_a_new_signal_until_it_is_repeated() {
     let mut plan = run(&["execute {T:['s.a']}", "execute {T:['s.a']}"]).0.plan;
     plan.skip("cause");
-    let warning = String::from_iter(plan.warnings());
+    let warning = String::from_iter(plan.skipped.warnings());
     assert!(warning.contains("send execute-snapshot again"), "{warning}");
     plan.choose(&BTreeSet::from(["s.a".to_owned()]));
     plan.advance(None);
-    assert_eq!(plan.warnings().count(), 0);
+    assert_eq!(plan.skipped.warnings().count(), 0);
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn signals_have_limits() {
         ("1+".repeat(large / 2), 1, "one SQL expression"),
     ] {
         let signal = format!("execute {{T:['s.a'],'additional-condition':'{filter}'}}");
-        let problems = run(&vec![&*signal; count]).0.plan.problems;
+        let problems = Vec::from_iter(run(&vec![&*signal; count]).0.plan.skipped.warnings());
         assert!(problems[0].contains(problem), "{problems:?}");
     }
 }

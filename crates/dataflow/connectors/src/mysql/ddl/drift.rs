@@ -2,12 +2,12 @@
 //!
 //! Only a change that is known to keep every value passes. An unknown clause, option or conversion is a cause for a warning.
 
+use mainstem_plugin::DriftKind;
+
 use super::definition::is_same;
 use super::tokens::Cursor;
 use super::{ColumnDef, Family, TableDef};
-
-pub const CASCADES: &str = "the binlog may lack the changes that a foreign key cascades";
-pub const ANOTHER_KEY: &str = "it has another key";
+use crate::mysql::drifts::Drift;
 
 /// `STRICT_TRANS_TABLES` and `STRICT_ALL_TABLES`.
 const STRICT: u64 = 3 << 21;
@@ -52,12 +52,14 @@ pub(super) fn cause(
     new: &TableDef,
     traces: &Traces,
     sql_mode: u64,
-) -> Option<String> {
+) -> Option<Drift> {
     if key_names(old) != key_names(new) {
-        return Some(ANOTHER_KEY.to_owned());
+        return Some(Drift::another_key());
     }
     if let Some(name) = traces.removed.first() {
-        return Some(format!("its column {name} was renamed or dropped"));
+        return Some(Drift::columns(format!(
+            "its column {name} was renamed or dropped"
+        )));
     }
     for after in &new.columns {
         let name = &after.name;
@@ -65,12 +67,14 @@ pub(super) fn cause(
         let Some(before) = old.columns.iter().find(|it| it.name == *name) else {
             let has_default = after.default.is_some() || traces.defaulted.contains(name);
             if after.is_required || has_default || is_generated {
-                return Some(format!("its new column {name} has values in older rows"));
+                return Some(Drift::columns(format!(
+                    "its new column {name} has values in older rows"
+                )));
             }
             if old.former_columns.iter().any(|it| is_same(it, name)) {
-                return Some(format!(
+                return Some(Drift::columns(format!(
                     "its new column {name} has the name of a former one"
-                ));
+                )));
             }
             continue;
         };
@@ -79,7 +83,7 @@ pub(super) fn cause(
             false => effect(before, after, sql_mode),
         };
         if let Some(effect) = effect {
-            return Some(format!("its column {name} {effect}"));
+            return Some(Drift::columns(format!("its column {name} {effect}")));
         }
     }
     None
@@ -133,15 +137,18 @@ pub(super) fn cascades(statement: Cursor) -> bool {
 
 impl TableDef {
     /// What the server's own definition has otherwise, of the things that decide how a row is read.
-    pub fn difference(&self, server: &Self) -> Option<String> {
+    pub fn difference(&self, server: &Self) -> Option<(DriftKind, String)> {
         if self.columns.len() != server.columns.len() {
-            return Some("other columns".to_owned());
+            return Some((DriftKind::Columns, "other columns".to_owned()));
         }
         let mut pairs = self.columns.iter().zip(&server.columns);
         if let Some((_, theirs)) = pairs.find(|(ours, theirs)| !reads_alike(ours, theirs)) {
-            return Some(format!("another column {}", theirs.name));
+            return Some((
+                DriftKind::Columns,
+                format!("another column {}", theirs.name),
+            ));
         }
-        (self.key() != server.key()).then(|| "another key".to_owned())
+        (self.key() != server.key()).then(|| (DriftKind::Rows, "another key".to_owned()))
     }
 }
 

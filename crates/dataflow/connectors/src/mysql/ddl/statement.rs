@@ -6,6 +6,7 @@ use super::tokens::Cursor;
 use super::{
     Catalog, ChangeKind, DdlError, Problem, SchemaChange, Session, TableDef, TableId, drift,
 };
+use crate::mysql::drifts::Drift;
 
 /// Clauses of `ALTER TABLE` that add or remove rows without logging them.
 const UNLOGGED: &[&str] = &[
@@ -95,7 +96,7 @@ impl Statement<'_> {
             if !may_exist || !self.catalog.tables.contains_key(&id) {
                 self.store(&id, self.new_table(&id, tokens))?;
                 self.report(id, ChangeKind::Create);
-                self.warn(drift::cascades(tokens).then(|| drift::CASCADES.to_owned()));
+                self.warn(drift::cascades(tokens).then(Drift::cascades));
             }
         } else if tokens.starts_with(&["INDEX", "UNIQUE", "FULLTEXT", "SPATIAL INDEX"]) {
             let index = tokens;
@@ -149,9 +150,9 @@ impl Statement<'_> {
         let ignored = "ALTER IGNORE TABLE may have deleted or changed rows";
         let warning = self
             .alter(&id, edited)?
-            .or_else(|| ignores_errors.then(|| ignored.to_owned()))
-            .or_else(|| drift::doubt(tokens))
-            .or_else(|| drift::cascades(tokens).then(|| drift::CASCADES.to_owned()));
+            .or_else(|| ignores_errors.then(|| Drift::rows(ignored)))
+            .or_else(|| drift::doubt(tokens).map(Drift::rows))
+            .or_else(|| drift::cascades(tokens).then(Drift::cascades));
         match new_id {
             Some(new_id) => self.rename(id, new_id),
             None => self.report(id, ChangeKind::Alter),
@@ -161,7 +162,7 @@ impl Statement<'_> {
     }
 
     /// Stores an edited table. Returns why its rows may have changed.
-    fn alter(&mut self, id: &TableId, edited: Edited) -> Result<Option<String>, DdlError> {
+    fn alter(&mut self, id: &TableId, edited: Edited) -> Result<Option<Drift>, DdlError> {
         let cause = match (self.catalog.tables.get(id), &edited) {
             (Some(old), Ok(Some((new, traces)))) => {
                 drift::cause(old, new, traces, self.session.sql_mode)
@@ -173,7 +174,7 @@ impl Statement<'_> {
     }
 
     /// Sets the warning of the last change.
-    fn warn(&mut self, warning: Option<String>) {
+    fn warn(&mut self, warning: Option<Drift>) {
         if let Some(change) = self.changes.last_mut() {
             change.warning = warning;
         }
@@ -195,7 +196,7 @@ impl Statement<'_> {
         self.report(id, ChangeKind::Alter);
         for change in &mut self.changes {
             let captured = change.table.as_ref().filter(|id| (self.is_captured)(id));
-            change.warning = captured.map(|id| format!("{action} added or removed rows of {id}. The binlog doesn't list them, so they have no events"));
+            change.warning = captured.map(|id| Drift::rows(format!("{action} added or removed rows of {id}. The binlog doesn't list them, so they have no events")));
         }
         Ok(())
     }

@@ -106,7 +106,7 @@ fn rows_without_events_warn() {
             .into_iter()
             .filter_map(|change| change.warning),
     );
-    assert!(matches!(&warnings[..], [only] if only.contains("rows of d.t")));
+    assert!(matches!(&warnings[..], [only] if only.cause.contains("rows of d.t")));
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn only_changes_that_keep_all_values_pass_without_a_warning() {
                 Some(_) if sql_mode == STRICT => "safe",
                 words => words.unwrap_or(expected),
             };
-            let found = changes[0].warning.as_deref().unwrap_or("safe");
+            let found = changes[0].warning.as_ref().map_or("safe", |it| &it.cause);
             assert!(found.contains(expected), "{line}, {sql_mode}: {found}");
         }
     }
@@ -158,7 +158,11 @@ fn a_definition_is_compared_with_the_servers() {
         ("c enum('x'),", "", Some("other columns")),
     ] {
         let found = definition(ours).difference(&definition(&printed.replace(from, to)));
-        assert_eq!(found.as_deref(), expected, "{to}");
+        assert_eq!(
+            found.as_ref().map(|(_, what)| what.as_str()),
+            expected,
+            "{to}"
+        );
     }
 }
 

@@ -29,6 +29,7 @@ impl CapturedTables {
             let causes = Vec::from_iter(entry.drifts.iter().map(|it| cause(*it, settings)));
             all.push(TopicDrift {
                 topic: topic.clone(),
+                kinds: entry.drifts.iter().map(|it| it.kind()).collect(),
                 cause: causes.join(", and because "),
                 version: entry.events,
                 is_final: entry.drifts.contains(&Drift::OtherKey),
@@ -91,9 +92,10 @@ impl CapturedTables {
 
 /// A connector that repairs its topics needs no truncate events.
 fn cause(drift: Drift, settings: &Settings) -> String {
-    let text = drift.to_string();
-    match text.split_once(". skipped.operations=none") {
-        Some((cause, _)) if settings.repairs_drift => cause.to_owned(),
-        _ => text,
+    match drift {
+        Drift::StaleRows | Drift::Truncated if !settings.repairs_drift => {
+            format!("{drift}. skipped.operations=none sends that event")
+        }
+        _ => drift.to_string(),
     }
 }

@@ -76,7 +76,7 @@ impl Content for Table {
 fn widen(known: &Schema, row: &Datum) -> Result<Option<SchemaRef>, BadRecord> {
     match columns::widen_schema(known, row) {
         Some(wider) if wider.flattened_fields().len() > INFERRED_COLUMNS_MAX => {
-            Err(BadRecord(format!(
+            Err(BadRecord::new(format!(
                 "the file would have more than {INFERRED_COLUMNS_MAX} columns; drop fields with the transform ReplaceField, or use JsonFormat"
             )))
         }
@@ -120,6 +120,6 @@ fn for_each_batch(
     Ok(())
 }
 
-fn unwritable(BadRecord(cause): BadRecord) -> S3Error {
+fn unwritable(BadRecord { cause, .. }: BadRecord) -> S3Error {
     ParquetError::General(cause).into()
 }

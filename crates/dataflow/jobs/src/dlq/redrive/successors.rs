@@ -6,14 +6,12 @@ use bytes::Bytes;
 use mainstem_client::{
     Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, ReadError, Record, StartOffset,
 };
+use mainstem_plugin::BadRecordKind;
 
 use super::Envelope;
 use super::identity::Identity;
 use crate::limits::LETTERS_POLL;
 use crate::log::TopicPartition;
-
-/// What every reader says about a truncate event that it can't apply, also in earlier releases.
-const TRUNCATE: &str = "event truncates";
 
 /// A dead letter, and where it goes back to.
 pub(super) struct Returning {
@@ -63,8 +61,7 @@ pub(super) async fn remove_doubtful(
     );
     letters.retain(|it| {
         let both = starts.get(&it.place).zip(offset_of(&it.letter));
-        let cause = Envelope::of(&it.letter).cause.unwrap_or_default();
-        !cause.contains(TRUNCATE)
+        Envelope::of(&it.letter).kind != BadRecordKind::Truncate
             && (it.row_key.is_none() || both.is_none_or(|(start, offset)| *start <= offset + 1))
     });
     Ok(count - letters.len())

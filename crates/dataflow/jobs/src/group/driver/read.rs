@@ -224,7 +224,7 @@ impl<L: JobLog> Driver<'_, L> {
                 self.has_unread = false;
                 schedule.begin(cut, is_checkpoint);
             }
-            board.doubt = self.gate.doubt().map(str::to_owned);
+            board.doubt = self.gate.doubt().cloned();
             is_backlog
         });
         if is_backlog {

@@ -4,10 +4,11 @@
 //!
 //! | writer | topic | note |
 //! |---|---|---|
-//! | the source's task | a topic that it writes | the drift: a mark, a space and the cause. The mark changes with each new drift |
+//! | the source's task | a topic that it writes | a [`DriftNote`] |
 //! | [`VERIFIER`] | the same topic | a copy of that note, after a comparison has found the topic equal to its table |
 //! | [`SNAPSHOTS`] | the start of the source's topic names, and `*` | the connector's name, until its first snapshot is complete |
 
+use mainstem_problem::{Problem, ProblemKind, Subject};
 use mainstem_protocol::Str;
 
 use super::{CommitPointEntry, PointIndex};
@@ -15,6 +16,40 @@ use super::{CommitPointEntry, PointIndex};
 /// No transactional id of a job or task is one of these.
 pub const VERIFIER: &str = "(verified)";
 pub const SNAPSHOTS: &str = "(snapshots)";
+
+const COLUMNS: &str = "columns";
+const ROWS: &str = "rows";
+
+/// Why a topic differs from its table. It is stored as `7.3:rows the table was truncated`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DriftNote<'a> {
+    /// Changes with each new drift. It has no space and no colon.
+    pub mark: &'a str,
+    /// True if the table's columns have changed.
+    pub is_about_columns: bool,
+    pub cause: &'a str,
+}
+
+impl<'a> DriftNote<'a> {
+    pub fn encode(&self) -> Str {
+        let kind = if self.is_about_columns { COLUMNS } else { ROWS };
+        format!("{}:{kind} {}", self.mark, self.cause).into()
+    }
+
+    pub fn decode(stored: &'a str) -> Option<Self> {
+        let (head, cause) = stored.split_once(' ')?;
+        let (mark, is_about_columns) = match head.split_once(':') {
+            Some((mark, kind)) => (mark, kind == COLUMNS),
+            // Stored text: release 0.5 wrote no kind, but each of its causes about columns has this word.
+            None => (head, cause.contains("column")),
+        };
+        Some(Self {
+            mark,
+            is_about_columns,
+            cause,
+        })
+    }
+}
 
 /// An entry of one of those two writers. The last one counts, and `None` ends a note.
 pub fn entry(note: Option<Str>) -> CommitPointEntry {
@@ -42,13 +77,13 @@ impl PointIndex {
     }
 
     /// The warning for the readers of a topic that differs from its table.
-    pub fn drift(&self, topic: &str) -> Option<String> {
+    pub fn drift(&self, topic: &str) -> Option<Problem> {
         let written = self.tracks_of(topic).filter(|it| !it.1.entry.is_input);
         let (_, track) = written.max_by_key(|it| it.1.serial)?;
-        let (_, cause) = track.entry.note.as_ref()?.split_once(' ')?;
-        Some(format!(
-            "topic {topic} may differ from its table in the database, because {cause}"
-        ))
+        let cause = DriftNote::decode(track.entry.note.as_ref()?)?.cause;
+        let cause =
+            format!("topic {topic} may differ from its table in the database, because {cause}");
+        Some(Problem::new(ProblemKind::Drifted, cause).about(Subject::topic(topic)))
     }
 
     /// The connector that has yet to complete the first snapshot of a topic.
@@ -56,5 +91,28 @@ impl PointIndex {
         let ends = topic.char_indices().map(|(at, _)| at);
         ends.rev()
             .find_map(|end| self.note(SNAPSHOTS, &pattern(&topic[..end])))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_note_without_a_kind_is_judged_by_its_cause() {
+        for (stored, is_about_columns) in [
+            ("7.3:rows table column_names was replaced", false),
+            ("7.3:columns a field was added", true),
+            ("7.3 its column a has another type", true),
+            ("7.3 it was truncated: twice", false),
+        ] {
+            let note = DriftNote::decode(stored).unwrap();
+            assert_eq!(
+                (note.mark, note.is_about_columns),
+                ("7.3", is_about_columns),
+                "{stored}"
+            );
+            assert_eq!(DriftNote::decode(&note.encode()), Some(note));
+        }
     }
 }

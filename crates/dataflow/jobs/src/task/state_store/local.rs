@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use mainstem_problem::{Problem, ProblemKind};
+
 use super::marker::LocalCopyMarker;
 use super::{STAMP, StateStore};
 use crate::clock::ms;
@@ -197,7 +199,8 @@ impl StateStore {
         }
         let problem = self.disk_error(status, cause);
         if self.must_shrink(space, status) {
-            status.interrupt(format!("{problem}; nothing is lost, and the job waits"));
+            let cause = format!("{problem}; nothing is lost, and the job waits");
+            status.report(Problem::new(ProblemKind::StateDisk, cause));
             return status
                 .unless_stopped(log.sleep(RESTART.1))
                 .await

@@ -158,6 +158,7 @@ impl Run<'_> {
             return Err(SqlError::new(
                 "this statement makes a change, but the request is read-only",
             )
+            .of(mainstem_sql::ErrorClass::ReadOnly)
             .at(write.place));
         }
         let mut statements = statements.into_iter();

@@ -182,7 +182,8 @@ async fn load(
         (loaded.warnings).extend(replace(cluster, topic, again).await?);
     }
     let tell = |note: &str| loaded.notes.push(note.to_owned());
-    topic::find_or_create(cluster, topic, tell)
+    // The page has buttons instead of commands.
+    topic::find_or_create(cluster, topic, tell, |_| {})
         .await
         .map_err(refusal)?;
     if let Some(property) = property
@@ -387,6 +388,7 @@ fn refusal(mistake: TerminalError) -> ApiError {
             hint: Some(hint),
         }
         | TerminalError::Use { message, hint } => refused(message).remedy(hint),
+        error @ TerminalError::Record { .. } => refusal(error.counting("line")),
         TerminalError::Request { error, .. } => error.into(),
         TerminalError::Registry(error) => internal(error),
         TerminalError::System(error) => internal(error),

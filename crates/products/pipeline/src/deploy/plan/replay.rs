@@ -10,28 +10,18 @@ use crate::deploy::writer::Output;
 
 const NEW_VIEW: &str = "keep the view and add the new query under another name";
 
-fn incomplete(view: &Defined) -> String {
-    format!("{} can't be rebuilt in full: ", label(view))
-}
-
 impl Plan {
     /// Removes the blockers that hold only if a job starts over.
     pub(in crate::deploy) fn treat(&mut self, job: &Defined, treatment: ReplaceEffect) {
-        let name = label(job);
-        let causes = match (treatment, job.kind) {
-            (ReplaceEffect::Rebuilt, _) => return,
-            (_, ObjectKind::Sink) => vec![
-                format!("{name} would delete "),
-                format!("{name} would empty "),
-                format!("the table of {name} has the old "),
-            ],
-            _ => vec![incomplete(job)],
-        };
+        if treatment == ReplaceEffect::Rebuilt {
+            return;
+        }
         self.blockers
-            .retain(|it| !causes.iter().any(|cause| it.cause.starts_with(cause)));
+            .retain(|it| it.restarted.as_ref() != Some(&job.name));
         if treatment == ReplaceEffect::KeepsState {
             self.notes.push(format!(
-                "{name} keeps its state, and pauses until the switch"
+                "{} keeps its state, and pauses until the switch",
+                label(job)
             ));
         }
     }
@@ -52,8 +42,9 @@ impl<'a> Planner<'a> {
             if self.has_results(view)
                 && let Some(gap) = self.gap_before(view)
             {
-                let cause = incomplete(view) + &gap;
-                self.plan.object(Risk::DataLoss, cause, NEW_VIEW);
+                let cause = format!("{} can't be rebuilt in full: {gap}", label(view));
+                self.plan
+                    .object_to_restart(&view.name, Risk::DataLoss, cause, NEW_VIEW);
             }
             if !topic.has_records {
                 continue;

@@ -64,7 +64,8 @@ impl Planner<'_> {
                 Some("file") => "give the sink a new \"path\"".to_owned(),
                 _ => NEW_TABLE.to_owned(),
             };
-            self.plan.object(
+            self.plan.object_to_restart(
+                &sink.name,
                 Risk::Conflict,
                 format!("the table of {name} has the old rows of {}", before.topic),
                 remedy,
@@ -83,7 +84,8 @@ impl Planner<'_> {
                 "{name} would delete all rows of its table, even those that it didn't write"
             ),
         };
-        self.plan.object(Risk::DataLoss, cause, NEW_TABLE);
+        self.plan
+            .object_to_restart(&sink.name, Risk::DataLoss, cause, NEW_TABLE);
     }
 
     /// SQL refuses a second sink for a table, but only in the middle of the apply.

@@ -239,6 +239,7 @@ impl Manager {
     pub(super) async fn see(&self, job: &str) -> Result<Seen, FlinkError> {
         let found = match self.0.get(&format!("/jobs/{job}")).await {
             // Any other server returns 404 too, but not with this text.
+            // Foreign text: Flink names its exception only in the message.
             Err(FlinkError::Status {
                 status: 404, cause, ..
             }) if cause.contains("JobNotFound") => return Ok(Seen::Unknown),

@@ -9,6 +9,7 @@ use mainstem_client::when::now_ms;
 use mainstem_client::{Cluster, ClusterOptions, LogTable, TableError, TableWriter};
 use mainstem_exec::topics::{RECORD_BYTES_MAX, create_topic};
 use mainstem_jobs::{Job, JobError, JobStatus};
+use mainstem_problem::{Problem, ProblemKind};
 use mainstem_registry::Registry;
 use mainstem_syntax::error::SqlError;
 use md5::{Digest, Md5};
@@ -110,7 +111,8 @@ impl Supervisor {
                 Err(error) => {
                     // The write may have succeeded.
                     claimed.take_if(|_| matches!(error, FlinkError::Table(_)));
-                    status.interrupt(format!("{}: {error}; retrying", self.view.name));
+                    let problem = Problem::new(ProblemKind::Unavailable, error.to_string());
+                    status.report(problem.reported_by(&self.view.name));
                 }
             }
             tokio::time::sleep(FLINK_POLL).await;
@@ -247,16 +249,20 @@ impl Claimed<'_> {
                 failure: Some(cause),
             } => {
                 self.is_recovering = true;
+                let cause = format!("Flink restarts job {}: {cause}", self.course.job);
                 self.status
-                    .interrupt(format!("Flink restarts job {}: {cause}", self.course.job));
+                    .report(Problem::new(ProblemKind::FlinkRestarts, cause));
             }
             _ => {}
         }
         if has_expired(self.last.as_ref()) && !self.course.is_doubtful {
             self.store(|course| course.is_doubtful = true).await?;
         }
-        self.status
-            .set_doubt(self.course.is_doubtful.then(|| DOUBT.to_owned()));
+        let doubt = self
+            .course
+            .is_doubtful
+            .then(|| Problem::new(ProblemKind::SuspectResults, DOUBT));
+        self.status.set_doubts(doubt.as_slice());
         self.progress.report(self.status, has_committed).await?;
         if !self.is_recovering {
             self.status.recover();
@@ -323,6 +329,7 @@ impl Claimed<'_> {
         match self.gateway.run(session, &self.script.insert).await {
             Ok(()) => self.store(|course| course.phase = Phase::Accepted).await,
             Err(refusal @ FlinkError::Refused { .. }) => {
+                // Foreign text: Flink names its exception only in the message.
                 // The gateway also fails if an earlier request has arrived, or if it has missed the job manager's response.
                 if refusal.to_string().contains("DuplicateJobSubmission")
                     || self.manager.see(&self.course.job).await? != Seen::Unknown

@@ -2,6 +2,7 @@
 
 use mainstem_jobs::limits::LOOK;
 use mainstem_jobs::{Job, JobHost, JobLog, JobStatus};
+use mainstem_problem::{Problem, ProblemKind, Subject};
 
 /// Returns false if the job is stopped first. `origins` are the topics of the tables that its rows come from.
 pub(super) async fn await_first(
@@ -15,17 +16,18 @@ pub(super) async fn await_first(
     let waiting = async {
         let mut log = host.log(Clone::clone);
         while let Err(error) = log.sync_points().await {
-            status.interrupt(format!("{error}; retrying"));
+            status.report(Problem::new(error.problem_kind(), error.to_string()));
             tokio::time::sleep(LOOK).await;
         }
         let mut points = log.points();
         loop {
-            let cause = origins.iter().find_map(|topic| {
+            let problem = origins.iter().find_map(|topic| {
                 let connector = points.borrow().first_snapshot(topic)?.clone();
-                Some(format!("waiting for connector {connector} to complete the first snapshot of topic {topic}"))
+                let cause = format!("waiting for connector {connector} to complete the first snapshot of topic {topic}");
+                Some(Problem::new(ProblemKind::WaitsForSnapshot, cause).about(Subject::topic(topic)))
             });
-            match cause {
-                Some(cause) => status.interrupt(cause),
+            match problem {
+                Some(problem) => status.report(problem),
                 None => return status.recover(),
             }
             // The reader of points may have ended, and only this starts it again.

@@ -11,6 +11,7 @@ use mainstem_exec::secret::{check_secret, hide_passwords};
 use mainstem_jobs::limits::RESTART;
 use mainstem_jobs::worker::{Activity, Slot, Slots};
 use mainstem_jobs::{DescriptorNeeds, GroupPlan, JobError, JobHost, JobStatus, RunningJob};
+use mainstem_problem::{Problem, ProblemKind};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_security::Site;
@@ -222,7 +223,8 @@ impl Context {
                 && report.state != JobState::Failed
             {
                 let others = report.problem.map(|it| it + "; ");
-                report.problem = Some(others.unwrap_or_default() + &drift);
+                report.problem = Some(others.unwrap_or_default() + &drift.cause);
+                report.problems.push(drift);
             }
             (name.clone(), report)
         };
@@ -261,9 +263,11 @@ fn report(worker: &(String, String), slot: &Slot<Run>) -> JobReport {
         Activity::Away(cause) => (JobState::Retrying, Some(cause)),
         Activity::Failed(cause) => (JobState::Failed, Some(cause)),
     };
+    let absence = problem.filter(|_| state == JobState::Retrying);
     JobReport {
         state,
         problem: problem.cloned(),
+        problems: Vec::from_iter(absence.map(|cause| Problem::new(ProblemKind::NoWorker, cause))),
         ..JobReport::new(worker, definition, &JobStatus::default())
     }
 }

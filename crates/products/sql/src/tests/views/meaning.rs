@@ -189,7 +189,7 @@ fn queries_and_views_warn_if_rounding_leaves_few_digits() {
             &mut output,
         );
         stepped.expect("computes");
-        assert_eq!(output.doubt.is_some(), warns, "{query}");
+        assert_eq!(!output.doubts.is_empty(), warns, "{query}");
     }
 }
 
