@@ -27,6 +27,9 @@ pub(crate) const SQL_LINE_BYTES_MAX: usize = 1 << 30;
 pub(crate) const STATUS_ROWS_SHOWN: usize = 5;
 #[cfg(feature = "products")]
 pub(crate) const STATUS_FINDINGS_SHOWN: usize = 8;
+/// The effects of one problem that a terminal gets.
+#[cfg(feature = "products")]
+pub(crate) const EFFECTS_SHOWN: usize = 3;
 /// A node that has allocated this much gets huge pages.
 pub(crate) const HUGE_PAGES_FROM_KIB: u64 = 16 * 1024;
 /// How often a smaller node checks that.

@@ -95,6 +95,7 @@ async fn addresses(global: &Global, detail: &ClusterDetail) -> Vec<Finding> {
             remedy:
                 "Set its advertised.listeners to an address that clients can reach, and restart it."
                     .to_owned(),
+            effects: Vec::new(),
         });
     }
     findings
@@ -117,6 +118,7 @@ async fn transactions(cluster: &Cluster, is_stalled: bool) -> Result<Vec<Finding
             subject: topic.to_string(),
             summary: format!("A transaction hangs in {topic}-{partition}. read_committed consumers stop at offset {offset}."),
             remedy: format!("Abort it: `mainstem txn abort {topic} {partition} {offset}`"),
+            effects: Vec::new(),
         }
     });
     Ok(findings.collect())

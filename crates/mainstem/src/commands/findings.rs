@@ -2,12 +2,15 @@
 
 use mainstem_client::Cluster;
 use mainstem_monitor::Snapshot;
-use mainstem_monitor::alerts::{Alert, Observation, RuleSet, RuleStore, Severity, StoreError};
-use mainstem_terminal::streams::printable;
+use mainstem_monitor::alerts::{
+    Alert, AlertGroup, Observation, RuleSet, RuleStore, Severity, StoreError, group_by_cause,
+};
+use mainstem_terminal::streams::{printable, stdout_is_terminal};
 use serde::Serialize;
 
 use crate::cli::Global;
 use crate::failure::Failure;
+use crate::limits::EFFECTS_SHOWN;
 use crate::output::{counted, say};
 
 #[derive(Serialize)]
@@ -19,6 +22,9 @@ pub(super) struct Finding {
     pub(super) summary: String,
     /// Commands are in backticks.
     pub(super) remedy: String,
+    /// The findings that this one has caused. They don't count as problems of their own.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) effects: Vec<Self>,
 }
 
 impl Finding {
@@ -32,6 +38,7 @@ impl Finding {
             subject: what.to_owned(),
             summary: format!("The {what} can't be checked: {cause}."),
             remedy: hint.unwrap_or_default(),
+            effects: Vec::new(),
         }
     }
 
@@ -59,16 +66,33 @@ impl Finding {
             .collect();
         Self {
             remedy: parts.join("`"),
+            effects: self
+                .effects
+                .into_iter()
+                .map(|it| it.for_user(global))
+                .collect(),
             ..self
         }
     }
 
-    /// The summary, and below it the remedy.
+    /// The summary, and below it the remedy and the effects. A terminal gets only the first effects.
     pub(super) fn text(&self) -> String {
         let (severity, check) = (self.severity.name(), printable(&self.check));
         let (summary, remedy) = (printable(&self.summary), printable(&self.remedy));
         let lines = format!("{severity:<9} {summary} [{check}]\n{:<9} {remedy}", "");
-        format!("{}\n", lines.trim_end())
+        let shown = if stdout_is_terminal() {
+            EFFECTS_SHOWN
+        } else {
+            usize::MAX
+        };
+        let effects = self.effects.iter().take(shown);
+        let effects =
+            effects.map(|it| format!("{} [{}]", printable(&it.summary), printable(&it.check)));
+        let omitted = self.effects.len().saturating_sub(shown);
+        let effects = effects.chain((omitted > 0).then(|| format!("and {omitted} more")));
+        effects.fold(format!("{}\n", lines.trim_end()), |text, effect| {
+            format!("{text}{:<9} effect: {effect}\n", "")
+        })
     }
 }
 
@@ -84,8 +108,21 @@ impl From<Alert> for Finding {
             subject: alert.subject,
             summary: alert.summary,
             remedy: alert.remedy,
+            effects: Vec::new(),
         }
     }
+}
+
+/// One finding for each cause.
+pub(super) fn of_alerts(
+    alerts: &[Alert],
+    snapshot: &Snapshot,
+) -> impl Iterator<Item = Finding> + use<> {
+    let groups = group_by_cause(alerts, snapshot).into_iter();
+    groups.map(|AlertGroup { cause, effects }| Finding {
+        effects: effects.into_iter().map(Finding::from).collect(),
+        ..Finding::from(cause)
+    })
 }
 
 /// Applies `rules` to a snapshot, together with the rules and silences that the cluster stores.

@@ -71,7 +71,10 @@ pub(crate) async fn run(global: &Global, options: &StatusOptions) -> Result<(), 
     let mut parts = parts::of(&snapshot, &pipelines, &alerts);
     parts.extend(services.parts);
     report.add_gaps(&snapshot);
-    report.add(alerts, &pipelines);
+    report
+        .findings
+        .extend(findings::of_alerts(&alerts, &snapshot));
+    report.add_pipelines(&pipelines);
 
     let findings = report.findings.into_iter();
     let mut findings: Vec<_> = findings.map(|one| one.for_user(global)).collect();
@@ -222,8 +225,7 @@ impl Report {
         }
     }
 
-    fn add(&mut self, alerts: Vec<Alert>, pipelines: &[PipelineStatus]) {
-        self.findings.extend(alerts.into_iter().map(Finding::from));
+    fn add_pipelines(&mut self, pipelines: &[PipelineStatus]) {
         for status in pipelines {
             let severity = match status.health {
                 PipelineHealth::Healthy => continue,
@@ -237,6 +239,7 @@ impl Report {
                 subject: name.clone(),
                 summary: format!("Pipeline {name} is {health}."),
                 remedy: format!("See its parts: `mainstem pipeline status {}`", quoted(name)),
+                effects: Vec::new(),
             });
         }
     }

@@ -4,6 +4,7 @@
 
 mod alert;
 mod authors;
+mod causes;
 mod definition;
 mod driver;
 mod feed;
@@ -25,6 +26,7 @@ mod tracker;
 mod webhook;
 
 pub use alert::{Alert, AlertReceipt, AlertState, Severity};
+pub use causes::{AlertGroup, group_by_cause};
 pub use definition::RuleDefinition;
 pub use driver::Alerts;
 pub use feed::Fields;

@@ -8,7 +8,7 @@ use mainstem_monitor::{Collector, MonitorOptions, Snapshot};
 use super::failed;
 use crate::cli::{DoctorOptions, Global};
 use crate::commands::discovery::{console_metrics, learn_urls};
-use crate::commands::findings::{Finding, alerts};
+use crate::commands::findings::{Finding, alerts, of_alerts};
 use crate::failure::Failure;
 use crate::profile::http::Service;
 
@@ -25,9 +25,7 @@ pub(super) async fn check(
         .failures
         .iter()
         .map(|(part, cause)| Finding::unchecked(part.name(), Failure::no(cause.clone())));
-    Ok(alerts
-        .into_iter()
-        .map(Finding::from)
+    Ok(of_alerts(&alerts, &snapshot)
         .chain(failures)
         .chain(skipped)
         .collect())

@@ -89,5 +89,6 @@ fn finding(subject: String, summary: String, remedy: String) -> Finding {
         subject,
         summary,
         remedy,
+        effects: Vec::new(),
     }
 }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use mainstem_monitor::alerts::{Alert, Severity};
+use mainstem_monitor::alerts::{Alert, AlertGroup, Severity, group_by_cause};
 use mainstem_monitor::model::{Node, Topic};
 use mainstem_monitor::{Snapshot, SubjectKind};
 use schemars::JsonSchema;
@@ -24,8 +24,8 @@ pub(super) fn routes(routes: Routes) -> Routes {
 
 #[derive(Serialize, JsonSchema)]
 struct Overview {
-    /// The worst of the firing and pending alerts that need somebody.
-    problems: Vec<Alert>,
+    /// The worst of the firing and pending alerts that need somebody, without those that another one has caused.
+    problems: Vec<OverviewProblem>,
     /// All such alerts.
     problem_count: usize,
     /// Alerts that are silenced or only inform.
@@ -34,6 +34,30 @@ struct Overview {
     cluster: Option<OverviewCluster>,
     /// What couldn't be read. It may hide problems.
     errors: Vec<ApiError>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct OverviewProblem {
+    #[serde(flatten)]
+    cause: Alert,
+    /// The summaries of the first alerts that it has caused.
+    effects: Vec<String>,
+    /// All alerts that it has caused.
+    effect_count: usize,
+}
+
+impl From<AlertGroup> for OverviewProblem {
+    fn from(AlertGroup { cause, effects }: AlertGroup) -> Self {
+        Self {
+            cause,
+            effect_count: effects.len(),
+            effects: effects
+                .into_iter()
+                .take(OVERVIEW_ROWS)
+                .map(|it| it.summary)
+                .collect(),
+        }
+    }
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -72,15 +96,23 @@ async fn overview(console: UserConsole) -> Result<Json<Overview>, ApiError> {
     let mut alerts = console.active_alerts();
     // A danger that is still pending matters more than a warning that fires.
     alerts.sort_by_key(|alert| Reverse(alert.severity));
+    let mut problems = match &snapshot {
+        Ok(snapshot) => group_by_cause(&alerts, snapshot),
+        Err(_) => group_by_cause(&alerts, &Snapshot::default()),
+    };
+    problems.retain(|it| it.cause.needs_attention());
     let (cluster, errors) = match snapshot {
         Ok(snapshot) => (Some(summarize(&snapshot, &alerts)), errors(&snapshot)),
         Err(error) => (None, vec![error]),
     };
-    let problems = || alerts.iter().filter(|alert| alert.needs_attention());
     Ok(Json(Overview {
-        problems: problems().take(OVERVIEW_ROWS).cloned().collect(),
-        problem_count: problems().count(),
-        quiet_count: alerts.len() - problems().count(),
+        problem_count: problems.len(),
+        problems: problems
+            .into_iter()
+            .take(OVERVIEW_ROWS)
+            .map(Into::into)
+            .collect(),
+        quiet_count: alerts.iter().filter(|it| !it.needs_attention()).count(),
         cluster,
         errors,
     }))

@@ -174,8 +174,6 @@ function Done({ title, result }: { title: string; result: Result }) {
     };
     return <SetRetention topic={result.topic} onClose={back} />;
   }
-  // The button below replaces the server's note with a shell command.
-  const notes = result.notes.filter((note) => !note.includes("--retention"));
   const leaveFor = (href: string) => () => {
     close();
     navigate(href);
@@ -186,7 +184,7 @@ function Done({ title, result }: { title: string; result: Result }) {
         <p role="status">
           <b>{safe(report(result))}</b>
         </p>
-        <Messages warnings={result.warnings} notes={notes} />
+        <Messages warnings={result.warnings} notes={result.notes} />
         {retention && (
           <div class="row-wrap">
             <span>The topic keeps records {periodOf(Number(retention))}.</span>

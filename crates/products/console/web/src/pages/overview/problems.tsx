@@ -1,8 +1,21 @@
-// The worst alerts. Each links to the page that shows its cause.
+// The worst alerts, grouped by cause. Each links to the page that shows its cause.
 
 import { useRef } from "preact/hooks";
-import { SEVERITIES, Severity, Sparkline, format, now, safe, useKey, useSparklines, withQuery } from "../../kit";
-import { Remedy, alertKey, causeHref, moment, type Alert } from "../alerts/words";
+import {
+  SEVERITIES,
+  Severity,
+  Sparkline,
+  format,
+  now,
+  safe,
+  useKey,
+  useSparklines,
+  withQuery,
+  type Api,
+} from "../../kit";
+import { Remedy, alertKey, causeHref, moment } from "../alerts/words";
+
+type Alert = Api["OverviewProblem"];
 
 export function Problems({ problems, total }: { problems: Alert[]; total: number }) {
   const list = useRef<HTMLOListElement>(null);
@@ -35,6 +48,7 @@ function Problem({ alert }: { alert: Alert }) {
       <Severity of={alert.severity} />
       <p>
         <a href={causeHref(alert)}>{safe(alert.summary)}</a> <Remedy text={alert.remedy} />
+        {alert.effect_count > 0 && <span class="effects dim">{effectsOf(alert)}</span>}
       </p>
       <a
         class={`num ${alert.deadline_ms == null ? "since" : "due"}`}
@@ -46,6 +60,11 @@ function Problem({ alert }: { alert: Alert }) {
       <Sparkline values={values} colour={alert.kind === "group" ? "lag" : alert.kind === "node" ? "store" : "bad"} />
     </li>
   );
+}
+
+function effectsOf({ effects, effect_count }: Alert): string {
+  const more = effect_count > effects.length ? ` And ${format.count(effect_count - effects.length)} more.` : "";
+  return `${format.plural(effect_count, "effect")}: ${effects.map((summary) => safe(summary)).join(" ")}${more}`;
 }
 
 function urgency({ deadline_ms, state }: Alert): string {

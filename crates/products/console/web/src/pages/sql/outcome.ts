@@ -22,6 +22,8 @@ export interface Outcome {
   warnings: string[];
   error?: Api["ApiError"];
   place?: Api["SqlPlace"] | null;
+  /** True if a read-only request has a statement that makes a change. */
+  needsWrite?: boolean;
   /** The SQL to run if the user agrees to what the error says. */
   confirmed?: string | null;
 }
@@ -48,7 +50,14 @@ export function fold(outcome: Outcome, line: Api["SqlLine"]): Outcome {
     case "done":
       return line.message === null ? outcome : { ...outcome, confirmations: [...outcome.confirmations, line.message] };
     case "error":
-      return { ...outcome, state: "failed", error: line.error, place: line.place, confirmed: line.confirmed };
+      return {
+        ...outcome,
+        state: "failed",
+        error: line.error,
+        place: line.place,
+        confirmed: line.confirmed,
+        ...(line.needs_write && { needsWrite: true }),
+      };
   }
 }
 

@@ -94,7 +94,7 @@ export function Result({ run }: { run: Run }) {
           </Note>
         )}
         {!run.confirmed && <ErrorNote error={run.error} />}
-        {run.origin === "link" && run.error?.what.includes("read-only") && (
+        {run.origin === "link" && run.needsWrite && (
           <Note>A link can only read. To make a change, check the statements and choose Run.</Note>
         )}
       </div>
