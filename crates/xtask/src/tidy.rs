@@ -8,6 +8,7 @@
 //! | words | no unfinished code, no ignored tests except slow ones, no fixed ports in tests |
 //! | sleeping | tests sleep on a simulated clock only |
 //! | queues | a channel has a capacity, or a comment says what else bounds it |
+//! | own text | no code searches our own messages, except to read a stored form that has no kind |
 //! | HTTP clients | only `mainstem_security::http` builds one |
 //! | markup | the console's pages never turn text into markup |
 //! | layers | crates depend on lower layers and earlier folders only; core crates use no clock, files, threads or randomness |
@@ -26,6 +27,7 @@ mod examples;
 mod http_clients;
 mod layers;
 mod markup;
+mod own_text;
 mod queues;
 mod reachable;
 mod sleeping;
@@ -73,6 +75,7 @@ fn check(root: &Path) -> Result<Vec<Finding>> {
         let source = std::fs::read_to_string(root.join(&path))?;
         let path = path.to_string_lossy().into_owned();
         found.extend(text::check(&path, &source));
+        found.extend(own_text::check(&path, &source));
         found.extend(queues::check(&path, &source));
         found.extend(http_clients::check(&path, &source));
         read.push((path, source));
@@ -80,6 +83,7 @@ fn check(root: &Path) -> Result<Vec<Finding>> {
     found.extend(sleeping::check(&read));
     for path in files(root, markup::FOLDER, &["js", "ts", "tsx"])? {
         let source = std::fs::read_to_string(root.join(&path))?;
+        found.extend(own_text::check(&path.to_string_lossy(), &source));
         found.extend(markup::check(&path.to_string_lossy(), &source));
     }
     found.extend(checks::check(root)?);

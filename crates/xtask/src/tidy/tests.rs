@@ -3,7 +3,7 @@
 use super::cycles;
 use super::documents::{changelog, links, paths};
 use super::layers::banned;
-use super::{checks, examples, markup, reachable, sleeping, text};
+use super::{checks, examples, markup, own_text, reachable, sleeping, text};
 
 #[test]
 fn the_repository_is_tidy() {
@@ -13,6 +13,31 @@ fn the_repository_is_tidy() {
         .map(|finding| format!("{}: {}", finding.place, finding.what))
         .collect();
     assert!(found.is_empty(), "{}", text.join("\n"));
+}
+
+#[test]
+fn a_search_of_our_own_text_is_found() {
+    for (source, count) in [
+        ("cause.contains(\"column\")", 1),
+        ("self.cause.contains(Self::RECOVERED)", 1),
+        ("error.to_string().starts_with(\"line \")", 1),
+        ("let cut = message\n    .split_once(\"; \");", 1),
+        ("run.error?.what.includes(\"read-only\")", 1),
+        (
+            "// Foreign text: it has no code.\nmessage.contains(\"full\")",
+            0,
+        ),
+        (
+            "// Stored text: it has no kind.\ncause.contains(\"column\")",
+            0,
+        ),
+        ("policy.contains(\"compact\") && causes.contains(&cause)", 0),
+        ("message.contains(name)", 0),
+        ("#[cfg(test)]\nmod tests {\nerror.contains(\"a\")", 0),
+    ] {
+        assert_eq!(own_text::check("a.rs", source).len(), count, "{source}");
+        assert_eq!(own_text::check("a/tests.rs", source), []);
+    }
 }
 
 #[test]
