@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use mainstem_client::{ClientError, Cluster, NewTopic, OffsetSpec, TopicDetail};
+use mainstem_client::{ClientError, Cluster, NewTopic, OffsetSpec, RequestSubject, TopicDetail};
 use mainstem_protocol::{ErrorCode, Str};
 use mainstem_rows::schema::TopicSchema;
 
@@ -50,7 +50,7 @@ pub async fn find(cluster: &Cluster, name: &str) -> Result<TopicDetail, ClientEr
             return Ok(found);
         }
         if Instant::now() > deadline {
-            let what = format!("topic {name}");
+            let what = RequestSubject::topic(&name);
             let code = ErrorCode::UnknownTopicOrPartition;
             return Err(ClientError::refused(what, code, None));
         }
@@ -96,7 +96,7 @@ pub async fn check_id(cluster: &Cluster, topic: &str, id: &str) -> Result<(), Cl
 
 pub(crate) fn replaced(topic: &str) -> ClientError {
     ClientError::refused(
-        format!("topic {topic}"),
+        RequestSubject::topic(&topic),
         ErrorCode::UnknownTopicId,
         Some("it was deleted or replaced while it was read; run the statement again"),
     )

@@ -28,6 +28,7 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::{ErrorCode, Str};
 
 use crate::cluster::retry;
+use crate::error::RequestSubject;
 use crate::{ClientError, Cluster};
 
 /// Kind of a topic in configuration requests.
@@ -105,7 +106,11 @@ pub(crate) fn is_new(created: Result<(), ClientError>) -> Result<bool, ClientErr
     }
 }
 
-pub(crate) fn check(what: &str, code: i16, message: Option<&Str>) -> Result<(), ClientError> {
+pub(crate) fn check(
+    what: impl Into<RequestSubject>,
+    code: i16,
+    message: Option<&Str>,
+) -> Result<(), ClientError> {
     match ErrorCode::from_code(code) {
         ErrorCode::None => Ok(()),
         code => Err(ClientError::refused(what, code, message.map(Str::as_str))),
@@ -189,7 +194,7 @@ impl Cluster {
                 response.topics.first().map_or(0, |one| one.error_code)
             });
             let (response, is_repeated) = asked.await?;
-            let what = format!("topic {}", topic.name);
+            let what = RequestSubject::topic(&topic.name);
             let exists = ErrorCode::TopicAlreadyExists;
             match response.topics.first() {
                 Some(result) if is_repeated && result.error_code == exists.code() => {
@@ -240,7 +245,10 @@ impl Cluster {
         });
         let (response, is_repeated) = asked.await?;
         self.invalidate(name);
-        let (what, unknown) = (format!("topic {name}"), ErrorCode::UnknownTopicOrPartition);
+        let (what, unknown) = (
+            RequestSubject::topic(&name),
+            ErrorCode::UnknownTopicOrPartition,
+        );
         match response.responses.first() {
             Some(result) if is_repeated && result.error_code == unknown.code() => Ok(()),
             Some(result) => check(&what, result.error_code, result.error_message.as_ref()),
@@ -271,7 +279,7 @@ impl Cluster {
         if is_repeated && is_refused && self.partition_count(name).await? == count {
             return Ok(());
         }
-        let what = format!("topic {name}");
+        let what = RequestSubject::topic(&name);
         check(&what, result.error_code, result.error_message.as_ref())
     }
 
@@ -293,7 +301,7 @@ impl Cluster {
                 let Some(topic) = self.agreed_topic(name).await? else {
                     return Ok(None);
                 };
-                check(&format!("topic {name}"), topic.error_code, None)?;
+                check(RequestSubject::topic(&name), topic.error_code, None)?;
                 Ok(Some(detail(topic)))
             };
             retry(self.deadline(), attempt).await
@@ -334,7 +342,7 @@ impl Cluster {
             return Ok(Vec::new());
         };
         check(
-            &format!("topic {name}"),
+            RequestSubject::topic(&name),
             result.error_code,
             result.error_message.as_ref(),
         )?;

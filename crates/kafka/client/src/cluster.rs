@@ -22,6 +22,7 @@ use tokio::runtime::Handle;
 use crate::connection::diagnose;
 use crate::connection::pauses::Pauses;
 use crate::connection::pool::{Connections, Lane};
+use crate::error::RequestSubject;
 use crate::limits::AUTO_CREATION;
 use crate::{ClientError, ClusterOptions, Security};
 use futures::future::BoxFuture;
@@ -272,7 +273,11 @@ impl Cluster {
             let unknown = ErrorCode::UnknownTopicOrPartition;
             match (code.map_or(unknown, ErrorCode::from_code), found) {
                 (ErrorCode::None, Some(topic)) => Ok(Arc::new(topic)),
-                (code, _) => Err(ClientError::refused(format!("topic {name}"), code, None)),
+                (code, _) => Err(ClientError::refused(
+                    RequestSubject::topic(&name),
+                    code,
+                    None,
+                )),
             }
         })
     }
@@ -373,7 +378,7 @@ impl Cluster {
                 ErrorCode::LeaderNotAvailable => self.doubt(),
                 _ => self.invalidate(topic),
             }
-            ClientError::refused(format!("{topic}-{partition}"), code, None)
+            ClientError::refused(RequestSubject::partition(&topic, partition), code, None)
         })
     }
 

@@ -2,6 +2,7 @@
 
 use mainstem_protocol::batch::BatchError;
 use mainstem_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode};
+use std::borrow::Borrow;
 
 use crate::SecurityError;
 
@@ -53,8 +54,8 @@ pub enum ClientError {
     /// The broker refused.
     #[error("{what}: {message} [{code}]")]
     Refused {
-        /// What was refused: a topic, a partition, a group.
-        what: String,
+        /// What was refused.
+        what: RequestSubject,
         /// The broker's message, or the name of the code.
         message: String,
         /// The code.
@@ -88,9 +89,74 @@ pub enum ClientError {
     },
 }
 
+/// What a request is about.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RequestSubject {
+    /// A topic, by its name.
+    #[error("topic {0}")]
+    Topic(String),
+    /// A topic's name, and the index of its partition.
+    #[error("{0}-{1}")]
+    Partition(String, i32),
+    /// Anything else, such as a group, in words.
+    #[error("{0}")]
+    Other(String),
+}
+
+impl RequestSubject {
+    /// A topic.
+    pub fn topic(name: &impl ToString) -> Self {
+        Self::Topic(name.to_string())
+    }
+
+    pub(crate) fn partition(topic: &impl ToString, index: impl Borrow<i32>) -> Self {
+        Self::Partition(topic.to_string(), *index.borrow())
+    }
+}
+
+impl From<String> for RequestSubject {
+    fn from(words: String) -> Self {
+        Self::Other(words)
+    }
+}
+
+impl From<&str> for RequestSubject {
+    fn from(words: &str) -> Self {
+        Self::Other(words.to_owned())
+    }
+}
+
+impl From<&String> for RequestSubject {
+    fn from(words: &String) -> Self {
+        Self::Other(words.clone())
+    }
+}
+
+impl From<&Self> for RequestSubject {
+    fn from(subject: &Self) -> Self {
+        subject.clone()
+    }
+}
+
 impl ClientError {
+    /// The topic that the broker has refused a request about.
+    pub fn topic(&self) -> Option<&str> {
+        use RequestSubject::{Partition, Topic};
+        match self {
+            Self::Refused {
+                what: Topic(name) | Partition(name, _),
+                ..
+            } => Some(name),
+            _ => None,
+        }
+    }
+
     /// A refusal. Without a message, the name of the code takes its place.
-    pub fn refused(what: impl Into<String>, code: ErrorCode, message: Option<&str>) -> Self {
+    pub fn refused(
+        what: impl Into<RequestSubject>,
+        code: ErrorCode,
+        message: Option<&str>,
+    ) -> Self {
         Self::Refused {
             what: what.into(),
             message: reason(code, message),

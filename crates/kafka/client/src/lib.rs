@@ -50,7 +50,7 @@ pub use consumer::{
     BorrowedRecord, Consumer, ConsumerOptions, FetchedBatches, Isolation, PackedRecords, ReadError,
     Record, RecordList, RecordRun, StartOffset, UnreadRecords,
 };
-pub use error::ClientError;
+pub use error::{ClientError, RequestSubject};
 pub use group::assign::RangeAssignor;
 pub use group::group_admin::{DescribedMember, GroupDetail, GroupListing};
 pub use group::group_consumer::{GroupConsumer, GroupOptions, GroupReadError};

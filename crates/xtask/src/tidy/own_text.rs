@@ -10,8 +10,6 @@ const SEARCHES: &str = "contains starts_with ends_with strip_prefix strip_suffix
 /// A comment that starts like this allows a search in the next lines: in another system's message, or in a stored form without a kind.
 const EXCUSES: [&str; 2] = ["// Foreign text: ", "// Stored text: "];
 const EXCUSED_LINES: usize = 3;
-/// It takes the topic from the label of a refused request, because `ClientError` has no typed subject.
-const UNTYPED: &str = "/jobs/src/log/error.rs";
 
 pub(super) fn check(path: &str, source: &str) -> Vec<Finding> {
     let exempt = [
@@ -21,7 +19,6 @@ pub(super) fn check(path: &str, source: &str) -> Vec<Finding> {
         "/xtask/",
         ".test.",
         "/e2e/",
-        UNTYPED,
     ];
     if exempt.iter().any(|part| path.contains(part)) {
         return Vec::new();

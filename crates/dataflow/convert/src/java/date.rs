@@ -91,7 +91,7 @@ impl DatePattern {
                             time = time.year(1950 + (digits.parse::<i16>().ok()? + 50) % 100);
                         }
                         TimeField::Year | TimeField::YearOfCentury => {
-                            time = time.year(digits.parse().ok()?)
+                            time = time.year(digits.parse().ok()?);
                         }
                         TimeField::Month => time = time.month(digits.parse().ok()?),
                         TimeField::Day => time = time.day(digits.parse().ok()?),

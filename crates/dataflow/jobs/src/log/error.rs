@@ -84,7 +84,7 @@ impl LogError {
             }
             Self::Read(ReadError::Request(error))
             | Self::Write(TransactionError::Request(error))
-            | Self::Request(error) => refused_topic(error),
+            | Self::Request(error) => error.topic(),
             Self::Write(TransactionError::Send(error)) => unsent_topic(error),
             _ => None,
         }
@@ -153,18 +153,9 @@ fn unsent_topic(error: &SendError) -> Option<&str> {
         | SendError::Expired { topic, .. }
         | SendError::Unwritable { topic, .. } => Some(topic),
         SendError::Stopped(cause) | SendError::InDoubt(cause) => unsent_topic(cause),
-        SendError::Request(error) => refused_topic(error),
+        SendError::Request(error) => error.topic(),
         SendError::Discarded | SendError::Ended => None,
     }
-}
-
-/// A refusal is about `topic orders`, about `orders-3`, or about something else.
-fn refused_topic(error: &ClientError) -> Option<&str> {
-    let ClientError::Refused { what, .. } = error else {
-        return None;
-    };
-    what.strip_prefix("topic ")
-        .or_else(|| Some(what.rsplit_once('-')?.0))
 }
 
 /// Most refusals concern the transaction, and the next one may be committed. These concern the records.

@@ -20,6 +20,7 @@ use mainstem_protocol::messages::{
 
 use crate::admin::{ConfigChange, check};
 use crate::connection::Connection;
+use crate::error::RequestSubject;
 use crate::{ClientError, Cluster};
 
 /// The protocol's code for a value that comes from the built-in default.
@@ -163,14 +164,14 @@ impl ConfigTarget {
         }
     }
 
-    fn words(&self) -> String {
+    fn subject(&self) -> RequestSubject {
         match self {
-            Self::Topic(name) => format!("topic {name}"),
-            Self::Broker(id) => format!("broker {id}"),
-            Self::AllBrokers => "all brokers".to_owned(),
-            Self::Group(name) => format!("group {name}"),
-            Self::Telemetry(name) => format!("subscription {name}"),
-            Self::Private(_, name) => name.clone(),
+            Self::Topic(name) => RequestSubject::topic(name),
+            Self::Broker(id) => format!("broker {id}").into(),
+            Self::AllBrokers => "all brokers".into(),
+            Self::Group(name) => format!("group {name}").into(),
+            Self::Telemetry(name) => format!("subscription {name}").into(),
+            Self::Private(_, name) => name.into(),
         }
     }
 }
@@ -233,7 +234,7 @@ impl Cluster {
             return Ok(Vec::new());
         };
         let message = result.error_message.as_ref();
-        check(&target.words(), result.error_code, message)?;
+        check(target.subject(), result.error_code, message)?;
         Ok(result.configs.into_iter().map(entry).collect())
     }
 
@@ -268,7 +269,7 @@ impl Cluster {
         };
         let results = response.results.into_iter().map(|result| {
             check(
-                &result.resource_name,
+                result.resource_name.as_str(),
                 result.error_code,
                 result.error_message.as_ref(),
             )?;
@@ -362,7 +363,7 @@ impl Cluster {
         };
         response.responses.first().map_or(Ok(()), |result| {
             let message = result.error_message.as_ref();
-            check(&target.words(), result.error_code, message)
+            check(target.subject(), result.error_code, message)
         })
     }
 
@@ -393,7 +394,13 @@ impl Cluster {
             response.error_message.as_ref(),
         )?;
         let mut results = response.results.iter();
-        results.try_for_each(|it| check(&it.feature, it.error_code, it.error_message.as_ref()))
+        results.try_for_each(|it| {
+            check(
+                it.feature.as_str(),
+                it.error_code,
+                it.error_message.as_ref(),
+            )
+        })
     }
 
     /// Describes the cluster.

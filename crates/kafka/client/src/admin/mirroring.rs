@@ -16,6 +16,7 @@ use crate::admin::check;
 use crate::cluster::{metadata_request, retry};
 use crate::connection::Terms;
 use crate::connection::pool::Connections;
+use crate::error::RequestSubject;
 use crate::{ClientError, Cluster};
 
 /// The first version of Fetch with `last_fetched_epoch`.
@@ -115,8 +116,12 @@ impl Cluster {
                 .flat_map(|it| it.partitions)
                 .next();
             let found = found.unwrap_or_default();
-            check(&format!("{topic}-{index}"), found.error_code, None)
-                .inspect_err(|_| self.forget(topic))?;
+            check(
+                RequestSubject::partition(&topic, index),
+                found.error_code,
+                None,
+            )
+            .inspect_err(|_| self.forget(topic))?;
             Ok(found
                 .records
                 .and_then(RecordBatches::into_memory)
@@ -152,7 +157,7 @@ impl Cluster {
                 .responses
                 .iter()
                 .flat_map(|it| &it.partition_responses);
-            let what = format!("{topic}-{index}");
+            let what = RequestSubject::partition(&topic, index);
             results
                 .try_for_each(|it| check(&what, it.error_code, it.error_message.as_ref()))
                 .inspect_err(|_| self.forget(topic))

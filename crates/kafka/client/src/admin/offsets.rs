@@ -14,6 +14,7 @@ use mainstem_protocol::{ErrorCode, Str};
 
 use crate::admin::check;
 use crate::cluster::retry;
+use crate::error::RequestSubject;
 use crate::{ClientError, Cluster, TopicDetail};
 
 /// Which offset.
@@ -47,7 +48,7 @@ impl Cluster {
             let place = (Str::from(topic), partition);
             let mut found = self.list_offsets(leader, &[place], spec).await?;
             let found = found.pop().ok_or_else(|| {
-                let what = format!("{topic}-{partition}");
+                let what = RequestSubject::partition(&topic, partition);
                 ClientError::refused(what, ErrorCode::UnknownServerError, None)
             })?;
             Ok((found.1 >= 0).then_some((found.1, found.2)))
@@ -168,7 +169,7 @@ impl Cluster {
             for topic in response.topics {
                 let name = topic.name.detached();
                 for found in topic.partitions {
-                    let what = format!("{name}-{}", found.partition_index);
+                    let what = RequestSubject::partition(&name, found.partition_index);
                     check(&what, found.error_code, None).inspect_err(forget)?;
                     let place = (name.clone(), found.partition_index);
                     offsets.push((place, found.offset, found.timestamp));

@@ -13,6 +13,7 @@ use mainstem_protocol::{ErrorCode, Str};
 
 use crate::admin::TOPIC;
 use crate::cluster::retry;
+use crate::error::RequestSubject;
 use crate::{ClientError, Cluster, TopicDetail};
 
 /// What Mainstem tells about a topic.
@@ -127,7 +128,11 @@ impl Cluster {
                 let (name, code) = (result.resource_name, result.error_code);
                 let code = ErrorCode::from_code(code);
                 if code.is_retriable() {
-                    return Err(ClientError::refused(format!("topic {name}"), code, None));
+                    return Err(ClientError::refused(
+                        RequestSubject::topic(&name),
+                        code,
+                        None,
+                    ));
                 }
                 let origin = TopicOrigin::parse(&result.configs);
                 origins.extend(origin.map(|it| (name.detached(), it)));
@@ -204,7 +209,10 @@ impl Cluster {
             match origins.remove(topic.name.as_str()) {
                 Some(origin) if origin.id == id => topic.id = origin.lineage,
                 Some(_) => {
-                    let (what, code) = (format!("topic {}", topic.name), ErrorCode::UnknownTopicId);
+                    let (what, code) = (
+                        RequestSubject::topic(&topic.name),
+                        ErrorCode::UnknownTopicId,
+                    );
                     return Err(ClientError::refused(what, code, None));
                 }
                 None => {}

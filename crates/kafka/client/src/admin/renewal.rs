@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::admin::is_new;
+use crate::error::RequestSubject;
 use crate::{ClientError, Cluster, ConfigChange, NewTopic};
 use mainstem_protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
@@ -36,7 +37,7 @@ impl Renewal {
             return Ok(None);
         };
         if cluster.is_mirror(topic).await? {
-            let (what, code) = (format!("topic {topic}"), ErrorCode::PolicyViolation);
+            let (what, code) = (RequestSubject::topic(&topic), ErrorCode::PolicyViolation);
             let cause = "it is a read-only mirror, so it can't be replaced";
             return Err(ClientError::refused(what, code, Some(cause)));
         }
@@ -127,7 +128,7 @@ impl Renewal {
                     Some(_) => (ErrorCode::TopicAlreadyExists, Some("it isn't deleted yet")),
                     None => (ErrorCode::UnknownTopicOrPartition, None),
                 };
-                let what = format!("topic {}", self.topic);
+                let what = RequestSubject::topic(&self.topic);
                 return Err(ClientError::refused(what, code, cause));
             }
             tokio::time::sleep(LAG_CHECK).await;

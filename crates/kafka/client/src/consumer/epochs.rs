@@ -14,6 +14,7 @@ use mainstem_protocol::messages::offset_for_leader_epoch_request::{
 use crate::admin::check;
 use crate::cluster::retry;
 use crate::consumer::Place;
+use crate::error::RequestSubject;
 use crate::{ClientError, Cluster};
 
 /// A leader epoch for some partitions.
@@ -78,7 +79,7 @@ impl Cluster {
         for topic in response.topics {
             let name = topic.topic.detached();
             for found in topic.partitions {
-                let what = format!("{name}-{}", found.partition);
+                let what = RequestSubject::partition(&name, found.partition);
                 check(&what, found.error_code, None).inspect_err(forget)?;
                 let (epoch, end) = (found.leader_epoch, found.end_offset);
                 if epoch >= 0 && end >= 0 {

@@ -4,6 +4,7 @@ use mainstem_protocol::batch::BatchError;
 use mainstem_protocol::{ErrorCode, Str};
 
 use crate::ClientError;
+use crate::error::RequestSubject;
 
 /// Why a partition can't be read.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -68,7 +69,7 @@ impl From<ReadError> for ClientError {
                 offset,
             } => {
                 let message = format!("offset {offset} doesn't exist any more");
-                let what = format!("{topic}-{partition}");
+                let what = RequestSubject::partition(&topic, partition);
                 Self::refused(what, ErrorCode::OffsetOutOfRange, Some(&message))
             }
             ReadError::Damaged {

@@ -19,6 +19,7 @@ use super::{Place, Shared, StartOffset, resolve};
 use crate::ClientError;
 use crate::cluster::chance;
 use crate::connection::Terms;
+use crate::error::RequestSubject;
 
 /// What a request of the consumer led to.
 enum Done {
@@ -319,7 +320,7 @@ fn take(
         }
     }
     for want in wants.values() {
-        let what = format!("{}-{}", want.place.0, want.place.1);
+        let what = RequestSubject::partition(&want.place.0, want.place.1);
         let message = "the broker's response doesn't name the partition";
         let error = ClientError::refused(what, ErrorCode::NetworkException, Some(message));
         state.failed(want, error, times);

@@ -11,6 +11,7 @@ use mainstem_protocol::{ErrorCode, RecordBatches, Str};
 use super::chunk::Chunk;
 use super::{Isolation, Place};
 use crate::admin::check;
+use crate::error::RequestSubject;
 use crate::limits::{LAG_COUNT_BYTES, PEEK_BYTES, PEEK_FETCHES_MAX, PEEK_WAIT_MS, SEALED_END_MIN};
 use crate::{ClientError, Cluster};
 
@@ -180,7 +181,7 @@ impl Cluster {
             ..FetchRequest::default()
         };
         let response = self.ask_leader(topic, *partition, request).await?;
-        let what = format!("{topic}-{partition}");
+        let what = RequestSubject::partition(&topic, partition);
         check(&what, response.error_code, None)?;
         let data = response
             .responses

@@ -18,6 +18,7 @@ use super::chunk::Chunk;
 use super::{ConsumerOptions, Place, ReadError};
 use crate::ClientError;
 use crate::connection::pauses::Pauses;
+use crate::error::RequestSubject;
 use crate::limits::CHUNKS_QUEUED;
 
 /// A partition to fetch, and from where.
@@ -214,7 +215,7 @@ impl State {
                 return false;
             }
             code => {
-                let what = format!("{}-{}", want.place.0, want.place.1);
+                let what = RequestSubject::partition(&want.place.0, want.place.1);
                 self.failed(want, ClientError::refused(what, code, None), times);
                 return false;
             }

@@ -23,6 +23,7 @@ use crate::cluster::coordinator::Coordinator;
 use crate::cluster::retry;
 use crate::connection::Terms;
 use crate::consumer::epochs::Epochs;
+use crate::error::RequestSubject;
 use crate::{ClientError, Cluster, CommittedOffsets, GroupIdentity, GroupKind};
 
 type Commit<'a> = (&'a (Str, i32), &'a (i64, Str));
@@ -136,7 +137,7 @@ impl Cluster {
                     Err(ClientError::Encode { .. }) => continue,
                     response => response?,
                 };
-                check(&format!("topic {topic}"), response.error_code, None)?;
+                check(RequestSubject::topic(&topic), response.error_code, None)?;
                 if response.groups.iter().any(|it| it.group_id.is_empty()) {
                     return Ok(true);
                 }

@@ -10,6 +10,7 @@ use mainstem_protocol::{ErrorCode, Str};
 use super::NewRecord;
 use crate::admin::check;
 use crate::cluster::retry;
+use crate::error::RequestSubject;
 use crate::{ClientError, Cluster};
 
 /// Mainstem checks the permission, the topic's settings and its contract. Apache Kafka checks only the permission.
@@ -57,7 +58,7 @@ impl DryRun {
         if batch.is_empty() {
             return Ok(());
         }
-        let what = format!("topic {}", self.topic);
+        let what = RequestSubject::topic(&self.topic);
         let records = batch.build().map_err(|error| {
             ClientError::refused(&what, ErrorCode::InvalidRecord, Some(&error.to_string()))
         })?;

@@ -7,6 +7,7 @@ use mainstem_protocol::batch::BatchError;
 use mainstem_protocol::{ErrorCode, Str};
 
 use crate::ClientError;
+use crate::error::RequestSubject;
 
 /// A record that made the broker reject its batch (KIP-467).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,7 +103,7 @@ impl From<SendError> for ClientError {
                 message,
                 ..
             } => Self::Refused {
-                what: format!("{topic}-{partition}"),
+                what: RequestSubject::partition(&topic, partition),
                 message,
                 code,
             },

@@ -17,7 +17,7 @@ use super::{RejectedRecord, SendError, Shared};
 use crate::ClientError;
 use crate::cluster::{chance, retry};
 use crate::connection::{Connection, Terms};
-use crate::error::reason;
+use crate::error::{RequestSubject, reason};
 use crate::limits::PRODUCE_BYTES;
 
 type Batches = Vec<(Place, Batch)>;
@@ -197,7 +197,7 @@ async fn produce(shared: Arc<Shared>, leader: i32, mut batches: Batches) -> Done
                     (0, _) => Attempt::Stored { base_offset: None },
                     (_, Some(result)) => attempt(&place, result),
                     (_, None) => {
-                        let what = format!("{}-{}", place.0, place.1);
+                        let what = RequestSubject::partition(&place.0, place.1);
                         let code = ErrorCode::UnknownServerError;
                         Attempt::Failed(ClientError::refused(what, code, None))
                     }

@@ -22,6 +22,7 @@ use crate::admin::check;
 use crate::connection::pool::Connections;
 use crate::connection::{Connection, Terms};
 use crate::consumer::Place;
+use crate::error::RequestSubject;
 use crate::group::assignment::{Partitions, by_topic};
 use crate::limits::SHARE_FETCH_BYTES;
 use crate::{ClientError, Cluster};
@@ -140,7 +141,11 @@ impl Session {
                 if data.error_code != 0 {
                     self.cluster.forget(name);
                     let message = data.error_message.as_ref();
-                    failure = check(&format!("{name}-{partition}"), data.error_code, message);
+                    failure = check(
+                        RequestSubject::partition(&name, partition),
+                        data.error_code,
+                        message,
+                    );
                 } else if !data.acquired_records.is_empty() {
                     let batches = data.records.and_then(RecordBatches::into_memory);
                     let (place, ranges) = ((name.clone(), partition), data.acquired_records);
@@ -218,7 +223,7 @@ fn confirm(
     id: Uuid,
     (topic, index): &Place,
 ) -> Result<(), ClientError> {
-    let what = format!("{topic}-{index}");
+    let what = RequestSubject::partition(&topic, index);
     check(&what, response.error_code, response.error_message.as_ref())?;
     let topics = response.responses.iter().filter(|it| it.topic_id == id);
     let mut partitions = topics.flat_map(|topic| &topic.partitions);

@@ -21,6 +21,7 @@ use crate::admin::check;
 use crate::cluster::coordinator::{Coordinator, KeyType};
 use crate::cluster::retry;
 use crate::connection::Terms;
+use crate::error::RequestSubject;
 use crate::producer::Identity;
 use crate::transaction::claim;
 use crate::{ClientError, Cluster};
@@ -233,7 +234,7 @@ impl Cluster {
             for topic in response.topics {
                 let name = topic.name.detached();
                 for found in topic.partitions {
-                    let what = format!("{name}-{}", found.partition_index);
+                    let what = RequestSubject::partition(&name, found.partition_index);
                     check(&what, found.error_code, found.error_message.as_ref())?;
                     let of_partition = found.active_producers.into_iter();
                     let place = (name.clone(), found.partition_index);
@@ -251,7 +252,7 @@ impl Cluster {
         (topic, partition): &(Str, i32),
         producer: &ProducerDetail,
     ) -> Result<(), ClientError> {
-        let what = format!("{topic}-{partition}");
+        let what = RequestSubject::partition(&topic, partition);
         let invalid = |_| ClientError::refused(&what, ErrorCode::InvalidProducerEpoch, None);
         let marker = WritableTxnMarker {
             producer_id: producer.id,

@@ -76,7 +76,6 @@ fn check_unread(
                 || (it.is_job()
                     && it
                         .writes()
-                        .as_deref()
                         .is_none_or(|target| all.topic_of(target) != Some(topic)))
         })
     };

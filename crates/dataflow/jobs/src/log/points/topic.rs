@@ -7,7 +7,7 @@ use std::sync::Arc;
 use mainstem_access::own_names::POINTS_TOPIC;
 use mainstem_client::{
     ClientError, Cluster, Consumer, ConsumerOptions, NewTopic, OffsetSpec, Producer,
-    ProducerOptions, Record, SharedConnections, StartOffset, when,
+    ProducerOptions, Record, RequestSubject, SharedConnections, StartOffset, when,
 };
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_protocol::compress::Codec;
@@ -130,7 +130,7 @@ impl Points {
                     true => ErrorCode::TopicAuthorizationFailed,
                     false => ErrorCode::RequestTimedOut,
                 };
-                let what = format!("topic {POINTS_TOPIC}");
+                let what = RequestSubject::topic(&POINTS_TOPIC);
                 return Err(ClientError::refused(what, code, Some("it can't be read")));
             }
         }

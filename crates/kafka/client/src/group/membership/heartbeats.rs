@@ -21,6 +21,7 @@ use crate::cluster::coordinator::{Coordinator, KeyType};
 use crate::cluster::{chance, retry};
 use crate::connection::Terms;
 use crate::connection::pauses::Pauses;
+use crate::error::RequestSubject;
 use crate::group::assignment::{Assignment, Partitions, by_topic, encode};
 use crate::limits::{BACKOFF, LEAVE_WAIT};
 use crate::{ClientError, Cluster, GroupKind};
@@ -213,7 +214,7 @@ impl Heartbeats {
             return Ok(named);
         };
         self.topics.iter().for_each(|it| self.cluster.forget(it));
-        let what = format!("topic {id}");
+        let what = RequestSubject::topic(&id);
         Err(ClientError::refused(what, ErrorCode::UnknownTopicId, None))
     }
 

@@ -10,6 +10,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::{Identity, Place};
 use crate::ClientError;
 use crate::connection::pauses::Pauses;
+use crate::error::RequestSubject;
 use crate::producer::delivery::Promise;
 use crate::producer::{ProducerOptions, SendError};
 
@@ -96,7 +97,7 @@ impl Batch {
         options: &ProducerOptions,
     ) -> SendError {
         let waiting = || {
-            let what = format!("{topic}-{partition}");
+            let what = RequestSubject::partition(&topic, partition);
             ClientError::refused(what, ErrorCode::RequestTimedOut, None)
         };
         SendError::Expired {
