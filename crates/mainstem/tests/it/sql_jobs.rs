@@ -358,6 +358,7 @@ fn definitions_never_double_or_loop() {
     let looping = "WITH (errors.deadletterqueue.topic.name = 'e') AS SELECT x FROM v";
     let looping = format!("CREATE MATERIALIZED VIEW w {looping}");
     check_error(&node, &looping, "its dead letters can't go there");
+    check_error(&node, &looping.replace("'e'", "''"), "topic.name is empty");
 }
 
 #[test]

@@ -92,7 +92,7 @@ impl TaskError {
     fn interruption(&self) -> Problem {
         let (kind, address) = match self {
             Self::Log(error) => (error.problem_kind(), None),
-            Self::Configs(_) => (ProblemKind::ClusterUnavailable, None),
+            Self::Configs(_) | Self::NoOffsets(_) => (ProblemKind::ClusterUnavailable, None),
             Self::Plugin(error) => (ProblemKind::Unavailable, error.unreachable()),
             _ => (ProblemKind::Unavailable, None),
         };

@@ -311,6 +311,10 @@ fn check_alone(name: &Name, sink: &SinkJob, catalog: &Catalog) -> Result<(), Sql
 
 /// Fails if a job's dead letters would flow back into it, or mix with its result.
 pub(crate) fn check_dead_letters(job: &Definition, catalog: &Catalog) -> Result<(), SqlError> {
+    if job.is_job() && job.dead_letters.is_empty() {
+        let error = SqlError::new("errors.deadletterqueue.topic.name is empty");
+        return Err(error.hint("name a topic, or leave the option out"));
+    }
     let origins = LazyCell::new(|| catalog.origins(job.reads.clone()));
     let is_used = |name: &str| job.writes() == Some(name) || origins.contains(name);
     let is_own = job

@@ -93,9 +93,10 @@ impl LogError {
     /// The kind of the problem of a job that starts again after this error. A missing topic, for example, isn't the fault of a node.
     pub fn problem_kind(&self) -> ProblemKind {
         match self {
-            Self::Read(ReadError::Request(_)) | Self::Write(_) | Self::Request(_) => {
-                ProblemKind::ClusterUnavailable
-            }
+            Self::Read(ReadError::Request(_))
+            | Self::Write(_)
+            | Self::Request(_)
+            | Self::NoOffsets { .. } => ProblemKind::ClusterUnavailable,
             Self::Sibling(error) => error.problem_kind(),
             _ => ProblemKind::Unavailable,
         }

@@ -66,19 +66,18 @@ pub(super) fn trickle(wire: &mut Wire, partitions: i32, text: &str) {
 
 /// The batches with records in each partition of that topic.
 fn contents(wire: &mut Wire, partitions: i32) -> Vec<Bytes> {
-    let mut request = fetch_request(0, 0);
-    let topic = &mut request.topics[0];
-    let first = topic.partitions.remove(0);
-    topic.topic = "slow".into();
-    topic.partitions =
-        Vec::from_iter(
-            (0..partitions).map(|partition| fetch_request::FetchPartition {
-                partition,
-                ..first.clone()
-            }),
-        );
-    let found = wire.ask(12, &request).responses.remove(0).partitions;
-    let all = Vec::from_iter(found.into_iter().flat_map(|data| {
+    // A fetch reads the tier of only one partition.
+    let found = (0..partitions).map(|partition| {
+        let mut request = fetch_request(0, 0);
+        let topic = &mut request.topics[0];
+        (topic.topic, topic.partitions[0].partition) = ("slow".into(), partition);
+        wire.ask(12, &request)
+            .responses
+            .remove(0)
+            .partitions
+            .remove(0)
+    });
+    let all = Vec::from_iter(found.flat_map(|data| {
         let bytes = data.records.unwrap().into_memory().unwrap();
         let all = batches(&bytes).map(Result::unwrap);
         let kept = all.filter(|it| !it.0.attributes.is_control());

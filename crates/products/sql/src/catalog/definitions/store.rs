@@ -94,6 +94,11 @@ impl Definitions {
                 })
             };
             self.write(decide, migrates).await?;
+            if migrates && !catalog.is_unused() {
+                tracing::info!(
+                    "the SQL definitions were migrated, so earlier releases can't read them any more"
+                );
+            }
         }
         Ok(blocker)
     }

@@ -28,8 +28,7 @@ async fn migrate(options: &ClusterOptions) -> Result<(), SqlError> {
             let Some(blocker) = definitions.migrate().await? else {
                 return Ok(());
             };
-            let kind = Some(std::mem::discriminant(&blocker));
-            if std::mem::replace(&mut logged, kind) != kind {
+            if logged.replace(blocker.to_string()) != logged {
                 tracing::info!(%blocker, "the SQL definitions keep the format of release 0.5 for now");
             }
         }
