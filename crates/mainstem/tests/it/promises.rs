@@ -55,7 +55,7 @@ const FROZEN: &[(&str, u32)] = &[
     ("5/journal.zip", 2266840161),
     ("5/lake.zip", 880564683),
     ("5/late.zip", 586818288),
-    ("5/letters.zip", 1530861225),
+    ("5/letters.zip", 992945620),
     ("5/log.zip", 574612985),
     ("5/mirror.zip", 644632085),
     ("5/packs.zip", 1025015687),

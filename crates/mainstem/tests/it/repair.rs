@@ -290,7 +290,7 @@ fn a_sink_reports_the_rows_that_lack_a_late_column_until_they_are_repaired() {
             .must(&format!("consume {DEFINITIONS_TOPIC} --until-end"))
             .out;
         let last = definitions.lines().rfind(|it| it.contains("CREATE SINK"));
-        last.unwrap().contains("late_columns")
+        last.unwrap().contains(r#""late_columns":[""#)
     };
     let sql = |script: &str| {
         let done = shop.node.run_with(&["sql", "--wait"], script);

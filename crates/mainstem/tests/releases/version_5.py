@@ -299,7 +299,7 @@ def write_letters(node: Node) -> None:
     node.later("mainstem reconcile kept >/dev/null && mainstem connector status copy --wait >/dev/null && echo {}", [{}], kind="until")
     node.later("kept.db", ({"id": it} for it in (1, 2, 3)), "SELECT json_object('id', id) FROM kept ORDER BY id", "sqlite")
     node.later("copy.db", ({"id": it} for it in (1, 2, 4)), "SELECT json_object('id', id) FROM changes ORDER BY id", "sqlite")
-    node.later("""mainstem consume changes --until-end --committed | grep '"op": *"t"'""", [{"op": "t"}])
+    node.later("""[ "$(mainstem consume changes --until-end --committed | grep -c '"op": *"t"')" = 1 ] && echo {}""", [{}])
 
 
 def write_expired(node: Node) -> None:

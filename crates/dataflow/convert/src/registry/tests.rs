@@ -148,12 +148,12 @@ async fn only_errors_of_a_schema_make_a_record_bad() {
         (
             200,
             r#"{"schema":"\"int\""}"#,
-            "BadRecord::new(\"schema 7 is AVRO",
+            "BadRecord { kind: Invalid, cause: \"schema 7 is AVRO",
         ),
         (
             404,
             r#"{"error_code":40403,"message":""}"#,
-            "BadRecord::new(\"cannot fetch schema 7",
+            "BadRecord { kind: Invalid, cause: \"cannot fetch schema 7",
         ),
         (404, "", "option: \"schema.registry.url"),
         (401, "", "option: \"basic.auth.user.info"),

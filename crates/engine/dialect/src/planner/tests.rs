@@ -27,6 +27,8 @@ async fn statements_that_could_end_the_node_are_refused() {
 /// Runs the query on DataFusion as it comes, without our rules.
 async fn check_error_text(row: ErrorText, sql: &str) -> std::result::Result<(), String> {
     let context = SessionContext::new();
+    // With this rule, few plans keep their ANY.
+    assert!(context.remove_optimizer_rule("rewrite_set_comparison"));
     let table = "CREATE TABLE t AS SELECT * FROM (VALUES (1, 'a'), (300, 'b')) v (n, s)";
     context.sql(table).await.unwrap();
     let result = async { context.sql(sql).await?.collect().await }.await;

@@ -14,7 +14,7 @@ use std::sync::{Arc, mpsc};
 use bytes::Bytes;
 use mainstem_metadata::MetadataImage;
 use mainstem_metadata::control::{
-    Registration, SessionTicks, cluster_records, registration_request,
+    Heartbeat, Registration, SessionTicks, cluster_records, registration_request,
 };
 use mainstem_protocol::frame::{decode_response_header, encode_request};
 use mainstem_protocol::messages::{
@@ -257,18 +257,21 @@ impl Cluster {
         self.response::<R>(R::MAX_VERSION).unwrap()
     }
 
-    /// Registers and unfences a broker, on the connection with its node id. Returns its heartbeat.
-    fn serve(&mut self, at: usize, quorum_member: &QuorumMember) -> BrokerHeartbeatRequest {
+    /// Registers and unfences a broker, on the connection with its node id.
+    fn serve(&mut self, at: usize, quorum_member: &QuorumMember) {
         let connection = quorum_member.node_id.unsigned_abs().into();
         let registered = self.call(at, connection, &registration(quorum_member));
-        let heartbeat = BrokerHeartbeatRequest {
+        let request = BrokerHeartbeatRequest {
             broker_id: quorum_member.node_id,
             broker_epoch: registered.broker_epoch,
             current_metadata_offset: registered.broker_epoch,
             ..BrokerHeartbeatRequest::default()
         };
-        assert!(!self.call(at, connection, &heartbeat).is_fenced);
-        heartbeat
+        let heartbeat = Heartbeat {
+            request,
+            ..Heartbeat::default()
+        };
+        assert!(!self.call(at, connection, &heartbeat).response.is_fenced);
     }
 }
 

@@ -2,14 +2,15 @@
 
 use bytes::Bytes;
 use mainstem_metadata::METADATA_TOPIC;
+use mainstem_metadata::control::Heartbeat;
 use mainstem_metadata::stream::{Fold, SnapshotId};
 use mainstem_protocol::batch::batches;
 use mainstem_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use mainstem_protocol::messages::fetch_response::PartitionData;
 use mainstem_protocol::messages::{
-    AllocateProducerIdsRequest, AlterPartitionRequest, BrokerHeartbeatRequest,
-    DescribeQuorumRequest, FetchRequest, FetchResponse, FetchSnapshotRequest, MetadataRequest,
-    describe_quorum_request, fetch_snapshot_request, fetch_snapshot_response,
+    AllocateProducerIdsRequest, AlterPartitionRequest, DescribeQuorumRequest, FetchRequest,
+    FetchResponse, FetchSnapshotRequest, MetadataRequest, describe_quorum_request,
+    fetch_snapshot_request, fetch_snapshot_response,
 };
 use mainstem_protocol::{ErrorCode, Message, Uuid};
 use mainstem_quorum::{QuorumEffect, QuorumInput};
@@ -156,7 +157,8 @@ fn a_follower_refuses_every_request_and_names_the_leader() {
             .call(1, 9, &registration(&quorum_member(1, 0)))
             .error_code,
         cluster
-            .call(1, 9, &BrokerHeartbeatRequest::default())
+            .call(1, 9, &Heartbeat::default())
+            .response
             .error_code,
         cluster
             .call(1, 9, &AlterPartitionRequest::default())

@@ -178,8 +178,18 @@ fn heartbeat(shell: &Shell, frame: &[u8]) -> ErrorCode {
 
 #[test]
 #[ignore = "slow: `cargo tests` runs all tests"]
-fn the_data_of_every_release_opens_whole() {
-    archives().for_each(|archive| check(archive, false));
+fn the_data_of_every_release_up_to_4_opens_whole() {
+    archives()
+        .filter(|it| *it < "5")
+        .for_each(|archive| check(archive, false));
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn the_data_of_every_release_from_5_opens_whole() {
+    archives()
+        .filter(|it| *it >= "5")
+        .for_each(|archive| check(archive, false));
 }
 
 #[test]

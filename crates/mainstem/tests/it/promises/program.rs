@@ -99,6 +99,15 @@ fn observe(shell: &mut Shell, call: &str, recorded: &[&str]) -> (Names, String) 
     }
 }
 
+/// Whether a command accepts an option that its help doesn't show.
+fn accepts(shell: &Shell, call: &str, name: &str) -> bool {
+    let Some(command) = call.strip_prefix("help") else {
+        return false;
+    };
+    let works = |value| shell.run(&format!("mainstem {command} '{name}{value}' --help"), "");
+    name.starts_with('-') && ["", "=1s"].into_iter().any(|it| works(it).code == Some(0))
+}
+
 fn words(text: &str) -> Vec<&str> {
     let words = text.split(|it: char| !it.is_alphanumeric() && !"-_".contains(it));
     words.filter(|word| !word.is_empty()).collect()
@@ -127,7 +136,11 @@ fn unannounced_breaks(program: &str, changelog: &str) -> Vec<String> {
     let (mut shell, mut breaks) = (Shell::new(), Vec::new());
     for (call, mut lost) in calls(program) {
         let (found, err) = observe(&mut shell, call, &lost);
-        lost.retain(|name| !names::has(&found, name) && !is_announced(changelog, call, name));
+        lost.retain(|name| {
+            !names::has(&found, name)
+                && !is_announced(changelog, call, name)
+                && !accepts(&shell, call, name)
+        });
         if !lost.is_empty() {
             breaks.push(format!("{call}\n  lost {}\n{err}", lost.join(" ")));
         }

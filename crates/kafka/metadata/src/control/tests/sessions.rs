@@ -255,20 +255,19 @@ fn only_the_current_incarnation_gets_producer_ids() {
 }
 
 #[test]
-fn an_older_release_can_restart_only_until_its_node_is_upgraded() {
+fn a_node_must_have_a_recent_release_and_every_level() {
     let mut cluster = after("topic 123");
     let mut new = cluster.registration(1);
     new.incarnation_id = cluster.image.broker(1).unwrap().incarnation;
-    let mut old = new.clone();
-    old.features.retain(|row| row.name != SHARE_FEATURE);
-    cluster.run("level share.version 0");
-    assert_eq!(cluster.register(&old), "");
-    // Only metadata from Apache Kafka has a level that a registered node lacks.
-    let level = mainstem_protocol::messages::FeatureLevelRecord {
-        name: Str::from(SHARE_FEATURE),
-        feature_level: 1,
-    };
-    apply_all(&mut cluster.image, &[level.into()]);
-    let codes = [&old, &new, &old].map(|request| cluster.register(request));
-    assert_eq!(codes, ["", "", "UnsupportedVersion"]);
+    for (feature, listed_as, expected) in [
+        (SHARE_FEATURE, "other", "UnsupportedVersion"),
+        (RELEASE_FEATURE.name, "other", "UnsupportedVersion"),
+        (RELEASE_FEATURE.name, "mainstem.view.groups", ""),
+    ] {
+        let mut old = new.clone();
+        let row = old.features.iter_mut().find(|row| row.name == feature);
+        row.unwrap().name = Str::from(listed_as);
+        assert_eq!(cluster.register(&old), expected, "{feature}");
+    }
+    assert_eq!(cluster.register(&new), "");
 }

@@ -89,8 +89,9 @@ fn the_elr_brings_partitions_back_after_the_death_of_all_nodes() {
         topic 123 3; kill 1; kill 2; kill 3; failover -> 1@0 isr=123, 3@0 isr=3
         restart 1 intact; up 1                        -> 2@1 isr=23, 3@0 isr=3
         restart 2 intact; up 2                        -> 3@2 isr=3 elr=2, 3@0 isr=3
-        tick 30                                       -> 2@3 isr=2 elr=3, -1@1 elr=3 last=3
-        restart 3 intact; up 3                        -> 2@3 isr=2 elr=3, 3@2 isr=3",
+        tick 30                                       -> -1@3 elr=23 last=3, -1@1 elr=3 last=3
+        tick 30                                       -> 2@4 isr=2 elr=3, -1@1 elr=3 last=3
+        restart 3 intact; up 3                        -> 2@4 isr=2 elr=3, 3@2 isr=3",
     );
     check(
         "
@@ -201,7 +202,8 @@ fn assigned_brokers_that_are_not_active_start_outside_the_isr() {
         "
         kill 1; tick 6; beat 2 stop; topic 12 -> [InvalidReplicaAssignment]
         topic 123                             -> 3@0 isr=3 elr=12
-        up 1; kill 3; tick 6                  -> 1@1 isr=1 elr=23",
+        up 1; kill 3; tick 6                  -> -1@1 elr=123 last=3
+        tick 30                               -> 1@2 isr=1 elr=23",
     );
     check("kill 1; tick 6; topic 123          -> 2@0 isr=23");
 }

@@ -66,9 +66,12 @@ pub(super) fn trickle(wire: &mut Wire, partitions: i32, text: &str) {
 
 /// The batches with records in each partition of that topic.
 fn contents(wire: &mut Wire, partitions: i32) -> Vec<Bytes> {
-    // A fetch reads the tier of only one partition.
+    // A response doesn't wait for the tier if it has other records.
     let found = (0..partitions).map(|partition| {
-        let mut request = fetch_request(0, 0);
+        let mut request = FetchRequest {
+            min_bytes: 1,
+            ..fetch_request(0, 60_000)
+        };
         let topic = &mut request.topics[0];
         (topic.topic, topic.partitions[0].partition) = ("slow".into(), partition);
         wire.ask(12, &request)

@@ -151,7 +151,7 @@ fn a_slow_cut_holds_up_no_other_partition() {
 fn connect_as_peer(nodes: &Nodes, id: i32) -> Wire {
     let (uuid, cluster) = ("AAAAAAAAAAAAAAAAAAAABw", &nodes.node(id).report.cluster_id);
     let card = format!(r#""incarnation":"{uuid}","directory":"{uuid}","cluster_id":"{cluster}""#);
-    let hello = format!(r#"{{"purpose":"broker","card":{{{card},"listed":[]}}}}"#);
+    let hello = format!(r#"{{"purpose":"broker","card":{{{card},"listed":[],"protocol":2}}}}"#);
     let length = u32::try_from(4 + hello.len()).unwrap().to_be_bytes();
     let mut wire = Wire::at(nodes.cluster_address(id));
     wire.send(
