@@ -45,10 +45,7 @@ impl EncodingError {
     pub fn cause(&self) -> String {
         match self {
             Self::NotUtf8 { line } => format!("line {line} isn't UTF-8"),
-            Self::Invalid { line, encoding } => format!(
-                "line {line} isn't {}, or has the replacement character U+FFFD",
-                encoding.name()
-            ),
+            Self::Invalid { line, encoding } => format!("line {line} isn't {}", encoding.name()),
             Self::NulCharacter { line } => {
                 format!("line {line} has a NUL character, as misread UTF-16 and UTF-32 do")
             }

@@ -22,7 +22,7 @@ fn text_is_read_exactly_or_refused_with_its_line() {
         (b"\xff\xfea\0b", invalid(1, UTF_16LE)),
         (b"\xff\xfea\0\n\0\x3d\xd8", invalid(2, UTF_16LE)),
         (b"\xfe\xff\xde\x00\0a", invalid(1, UTF_16BE)),
-        (b"\xff\xfe\xfd\xff", invalid(1, UTF_16LE)),
+        (b"\xff\xfe\xfd\xff", Ok("\u{fffd}")),
         (b"\xe4\0b\0", Err(NulCharacter { line: 1 })),
         (b"\0a\0b", Err(NulCharacter { line: 1 })),
         (b"\xff\xfe\0\0a\0\0\0", Err(NulCharacter { line: 1 })),

@@ -1,57 +1,70 @@
-//! Converts a stream to UTF-8 with `encoding_rs_io`, and turns its replacements into errors.
+//! Converts a stream to UTF-8 with `encoding_rs`.
+//!
+//! `encoding_rs_io` doesn't suit: it replaces invalid sequences without a word, and drops a character that the end of the input cuts.
 
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Cursor, Read};
 
-use encoding_rs::Encoding;
-use encoding_rs_io::{DecodeReaderBytes, DecodeReaderBytesBuilder};
+use encoding_rs::{Decoder, DecoderResult, Encoding};
 
 use super::{EncodingError, line_ends};
 
-const REPLACEMENT: &[u8] = "\u{fffd}".as_bytes();
+/// The most text that one step of the decoder writes.
+const TEXT_BYTES: usize = 8_192;
 
 /// Returns the text before the first invalid sequence or NUL, and then an [`EncodingError`] on every read.
-///
-/// The library writes U+FFFD for an invalid sequence, and doesn't report it. So a U+FFFD that the input really has is an error, too.
-/// UTF-8 needs no transcoder, and keeps that character.
 pub struct Transcoder<R> {
-    /// The library fills the buffer with whole characters.
-    decoded: BufReader<DecodeReaderBytes<R, Vec<u8>>>,
-    encoding: &'static Encoding,
+    input: BufReader<R>,
+    decoder: Decoder,
+    /// What is decoded, and not yet read.
+    text: Cursor<String>,
+    /// What follows that text, once the input has ended or failed.
+    end: Option<Result<(), EncodingError>>,
     line: u64,
-    /// A read may end between CR and LF.
-    is_after_cr: bool,
 }
 
 impl<R: Read> Transcoder<R> {
     pub fn new(input: R, encoding: &'static Encoding) -> Self {
-        let mut builder = DecodeReaderBytesBuilder::new();
         Self {
-            decoded: BufReader::new(builder.encoding(Some(encoding)).build(input)),
-            encoding,
+            input: BufReader::new(input),
+            decoder: encoding.new_decoder_with_bom_removal(),
+            text: Cursor::default(),
+            end: None,
             line: 1,
-            is_after_cr: false,
         }
+    }
+
+    fn decode(&mut self) -> io::Result<()> {
+        let (bytes, mut text) = (self.input.fill_buf()?, String::with_capacity(TEXT_BYTES));
+        let is_last = bytes.is_empty();
+        let (result, read) =
+            (self.decoder).decode_to_string_without_replacement(bytes, &mut text, is_last);
+        self.input.consume(read);
+        let nul = text.find('\0');
+        text.truncate(nul.unwrap_or(text.len()));
+        if !text.is_empty() {
+            // A step may end between CR and LF.
+            let is_split = self.text.get_ref().ends_with('\r') && text.starts_with('\n');
+            self.line += line_ends(text.as_bytes()) - u64::from(is_split);
+            self.text = Cursor::new(text);
+        }
+        let (line, encoding) = (self.line, self.decoder.encoding());
+        self.end = match result {
+            _ if nul.is_some() => Some(Err(EncodingError::NulCharacter { line })),
+            DecoderResult::Malformed(..) => Some(Err(EncodingError::Invalid { line, encoding })),
+            _ => is_last.then_some(Ok(())),
+        };
+        Ok(())
     }
 }
 
 impl<R: Read> Read for Transcoder<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let (line, encoding) = (self.line, self.encoding);
-        let text = self.decoded.fill_buf()?;
-        let wanted = &text[..text.len().min(buffer.len())];
-        let invalid = memchr::memchr2_iter(0, REPLACEMENT[0], wanted)
-            .find(|at| text[*at] == 0 || text[*at..].starts_with(REPLACEMENT));
-        let valid = match invalid {
-            Some(0) if text[0] == 0 => return Err(EncodingError::NulCharacter { line }.into()),
-            Some(0) => return Err(EncodingError::Invalid { line, encoding }.into()),
-            Some(at) => &wanted[..at],
-            None => wanted,
-        };
-        let length = valid.len();
-        buffer[..length].copy_from_slice(valid);
-        self.line += line_ends(valid) - u64::from(self.is_after_cr && valid.starts_with(b"\n"));
-        self.is_after_cr = valid.ends_with(b"\r");
-        self.decoded.consume(length);
-        Ok(length)
+        while self.text.fill_buf()?.is_empty() {
+            match self.end {
+                Some(end) => return Ok(end.map(|()| 0)?),
+                None => self.decode()?,
+            }
+        }
+        self.text.read(buffer)
     }
 }
