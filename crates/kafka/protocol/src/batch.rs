@@ -17,8 +17,8 @@
 //! | 57 | 4 | count of records |
 //! | 61 | | records, compressed as one block |
 //!
-//! [`check_produced`] checks a batch's header and [`check_records()`] its records. `docs/adr/0002-batches-are-opaque.md` says when a
-//! broker does each.
+//! [`check_produced`] checks a batch's header and [`check_records()`] its records. A broker does both:
+//! see `docs/adr/0002-batches-are-opaque.md`.
 
 mod build;
 mod check;

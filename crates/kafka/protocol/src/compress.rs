@@ -12,9 +12,14 @@
 //! | 3 | lz4 | the standard frame; independent 64 KiB blocks are written |
 //! | 4 | zstd | the standard frame |
 
+mod lz4;
 mod snappy;
+mod zstandard;
 
-use std::io::{Read, Write};
+use std::cell::Cell;
+use std::io::{BufRead, Read, Write};
+
+use crate::limits::KEPT_BUFFER_BYTES_MAX;
 
 /// How the records of a batch are compressed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -137,46 +142,79 @@ pub fn decompress(
     input: &[u8],
     limit_bytes: usize,
 ) -> Result<Vec<u8>, CompressError> {
+    let mut out = Vec::new();
+    decompress_into(codec, input, limit_bytes, &mut out)?;
+    Ok(out)
+}
+
+/// Lends the output of a producer's `input` to `look`. Unlike [`decompress`], it rejects frames that only some consumers can read.
+///
+/// Each thread keeps its buffer, so that most batches allocate no memory for their output.
+pub(crate) fn with_produced<T>(
+    codec: Codec,
+    input: &[u8],
+    limit_bytes: usize,
+    look: impl FnOnce(&[u8]) -> T,
+) -> Result<T, CompressError> {
+    thread_local!(static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) });
     match codec {
-        Codec::None => {
-            if input.len() > limit_bytes {
-                return Err(CompressError::TooLarge { codec, limit_bytes });
-            }
-            Ok(input.to_vec())
+        Codec::None => return Ok(look(input)),
+        Codec::Lz4 => lz4::check_frame(input).map_err(|what| corrupt(codec, &what))?,
+        Codec::Gzip | Codec::Snappy | Codec::Zstd => {}
+    }
+    let mut out = BUFFER.take();
+    let seen = decompress_into(codec, input, limit_bytes, &mut out).map(|()| look(&out));
+    if out.capacity() <= KEPT_BUFFER_BYTES_MAX {
+        out.clear();
+        BUFFER.set(out);
+    }
+    seen
+}
+
+/// `out` must be empty.
+fn decompress_into(
+    codec: Codec,
+    input: &[u8],
+    limit_bytes: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), CompressError> {
+    match codec {
+        Codec::None => copy_blocks(input, limit_bytes, out),
+        Codec::Gzip => {
+            let most = u64::try_from(limit_bytes).unwrap_or(u64::MAX);
+            let mut decoder =
+                flate2::bufread::MultiGzDecoder::new(input).take(most.saturating_add(1));
+            decoder.read_to_end(out).map(|length| length <= limit_bytes)
         }
-        Codec::Gzip => read_all(codec, flate2::read::MultiGzDecoder::new(input), limit_bytes),
-        Codec::Snappy => snappy::decompress(input, limit_bytes),
-        Codec::Lz4 => read_all(
-            codec,
-            lz4_flex::frame::FrameDecoder::new(input),
-            limit_bytes,
-        ),
-        Codec::Zstd => {
-            let decoder = zstd::stream::read::Decoder::with_buffer(input).map_err(|error| {
-                CompressError::Corrupt {
-                    codec,
-                    what: error.to_string(),
-                }
-            })?;
-            read_all(codec, decoder, limit_bytes)
+        Codec::Snappy => return snappy::decompress(input, limit_bytes, out),
+        Codec::Lz4 => copy_blocks(lz4_flex::frame::FrameDecoder::new(input), limit_bytes, out),
+        Codec::Zstd => zstandard::decompress(input, limit_bytes, out),
+    }
+    .map_err(|error| corrupt(codec, &error))?
+    .then_some(())
+    .ok_or(CompressError::TooLarge { codec, limit_bytes })
+}
+
+/// Returns false if the output exceeds `limit_bytes`.
+fn copy_blocks(
+    mut reader: impl BufRead,
+    limit_bytes: usize,
+    out: &mut Vec<u8>,
+) -> std::io::Result<bool> {
+    loop {
+        let block = reader.fill_buf()?;
+        let length = block.len();
+        if length == 0 || length > limit_bytes - out.len() {
+            return Ok(length == 0);
         }
+        out.extend_from_slice(block);
+        reader.consume(length);
     }
 }
 
-fn read_all(codec: Codec, reader: impl Read, limit_bytes: usize) -> Result<Vec<u8>, CompressError> {
-    let mut out = Vec::new();
-    let limit = u64::try_from(limit_bytes).unwrap_or(u64::MAX);
-    reader
-        .take(limit.saturating_add(1))
-        .read_to_end(&mut out)
-        .map_err(|error| CompressError::Corrupt {
-            codec,
-            what: error.to_string(),
-        })?;
-    if out.len() > limit_bytes {
-        return Err(CompressError::TooLarge { codec, limit_bytes });
-    }
-    Ok(out)
+fn corrupt(codec: Codec, what: &dyn std::fmt::Display) -> CompressError {
+    let what = what.to_string();
+    CompressError::Corrupt { codec, what }
 }
 
 #[cfg(test)]

@@ -21,4 +21,7 @@ pub const CHUNK_BYTES_MIN: usize = 4 * 1024;
 /// one.
 pub const BAD_RECORDS_MAX: usize = 1_000;
 
+/// A thread keeps its buffer and its decoder for the next compressed batch, unless they have grown beyond this.
+pub const KEPT_BUFFER_BYTES_MAX: usize = 4 * 1024 * 1024;
+
 const _: () = assert!(CHUNK_BYTES_MIN < DECODE_BUDGET_BYTES);

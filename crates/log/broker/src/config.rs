@@ -154,7 +154,6 @@ pub(crate) fn log_config(
         flush_messages: number("flush.messages"),
         flush_ms: number("flush.ms"),
         producer_id_expiration_ms: properties.number("producer.id.expiration.ms"),
-        record_validation: properties.record_validation(),
         verify_transactions: properties.flag("transaction.partition.verification.enable"),
     }
 }

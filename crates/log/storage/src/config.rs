@@ -12,18 +12,6 @@ pub enum CompressionPolicy {
     Codec(Codec),
 }
 
-/// Which produced batches have every record checked. Some topic settings need the check for other batches, too.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum RecordValidation {
-    /// All of them, as Apache Kafka does.
-    Full,
-    /// Only uncompressed batches. Unpacking the others would cost several times as much as everything else.
-    #[default]
-    Uncompressed,
-    /// None: only the header and the checksum are checked.
-    Header,
-}
-
 /// The settings of one log. Limits of -1 mean "no limit", as in Apache Kafka.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogConfig {
@@ -62,8 +50,6 @@ pub struct LogConfig {
     pub flush_messages: i64,
     pub flush_ms: i64,
     pub producer_id_expiration_ms: i64,
-    /// Which produced batches have every record checked.
-    pub record_validation: RecordValidation,
     /// `transaction.partition.verification.enable`: whether the transaction coordinator must confirm the partition before its first
     /// batch of a transaction.
     pub verify_transactions: bool,
@@ -95,7 +81,6 @@ impl Default for LogConfig {
             flush_messages: i64::MAX,
             flush_ms: i64::MAX,
             producer_id_expiration_ms: 86_400_000,
-            record_validation: RecordValidation::default(),
             verify_transactions: true,
         }
     }

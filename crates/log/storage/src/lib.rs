@@ -35,7 +35,7 @@ pub use compact::{
     BadBatch, Compaction, CompactionError, CompactionLimits, CompactionStats, CompactionStep, Dirt,
     ReplacedSegments, Replacement,
 };
-pub use config::{CompressionPolicy, LogConfig, RecordValidation};
+pub use config::{CompressionPolicy, LogConfig};
 pub use disk::checkpoint::{read_offsets, write_offsets};
 pub use disk::log_dir;
 pub use log::leader_epochs::LeaderEpochs;

@@ -29,9 +29,7 @@ use crate::wire::{Wire, batch, fetch_request, produce_request, request_bytes};
 const MIB: u64 = 1024 * 1024;
 
 fn start(dir: &tempfile::TempDir) -> (Node, std::thread::JoinHandle<String>) {
-    // Accept batches with a false header. A client could also send them compressed.
-    let options = ["record.validation=header"];
-    let mut node = Node::start_with(dir.path(), "127.0.0.1:0", &options);
+    let mut node = Node::start(dir.path());
     let said = node.listen();
     node.must("topic create orders");
     (node, said)
@@ -230,19 +228,27 @@ fn other_clients_are_served_during_a_slow_request() {
 fn other_clients_are_served_during_a_search_without_result() {
     let dir = tempfile::tempdir().unwrap();
     let (node, _said) = start(&dir);
-    let mut wire = Wire::to(&node);
-    let batch = lying_batch();
-    for _ in 0..160 {
-        let request = produce_request("orders", batch.clone());
-        let answer = &wire.ask(9, &request).responses[0].partition_responses[0];
-        assert_eq!(ErrorCode::from_code(answer.error_code), ErrorCode::None);
+    node.terminate();
+    // A node corrects such headers, but an older release may have stored them.
+    let (batch, mut segment) = (lying_batch(), Vec::new());
+    for nth in 0..160 {
+        segment.extend((nth * RECORDS_PER_BATCH).to_be_bytes());
+        segment.extend(&batch[8..]);
     }
+    let file = dir.path().join("orders-0/00000000000000000000.log");
+    std::fs::write(&file, segment).unwrap();
+    std::fs::remove_file(file.with_extension("timeindex")).unwrap();
+    let node = Node::start(dir.path());
+    let mut wire = Wire::to(&node);
+    let end = wire.ask(5, &offsets_at(-1)).topics[0].partitions[0].offset;
+    assert_eq!(end, 160 * RECORDS_PER_BATCH);
     let request = offsets_at(BEHIND_EVERY_RECORD);
     check_others_go_on(&node, &request_bytes(5, &request));
     let found = &wire.ask(5, &request).topics[0].partitions[0];
     assert_eq!((found.error_code, found.offset), (0, -1));
 }
 
+const RECORDS_PER_BATCH: i64 = 20_000;
 const RECORDS_AT: i64 = 1_000;
 const BEHIND_EVERY_RECORD: i64 = 2_000;
 const HEADERS_CLAIM: i64 = 3_000;
@@ -252,7 +258,7 @@ fn lying_batch() -> Bytes {
     const CHECKSUM: std::ops::Range<usize> = 17..21;
     const MAX_TIMESTAMP: std::ops::Range<usize> = 35..43;
     let mut builder = BatchBuilder::new(BatchOptions::default());
-    for _ in 0..20_000 {
+    for _ in 0..RECORDS_PER_BATCH {
         builder.append(RECORDS_AT, None, None, &[]);
     }
     let mut batch = builder.build().unwrap().to_vec();

@@ -167,15 +167,6 @@ const OWN: &[PropertyDoc] = &[
     },
     PropertyDoc {
         scope: PropertyScope::Broker,
-        name: "record.validation",
-        value_type: "STRING",
-        default: Some("uncompressed"),
-        dynamic: false,
-        text: "Which produced batches have every record checked, so that consumers can read them: `full` checks all of them, like Apache Kafka; `uncompressed` those without compression; `header` none.",
-        served: PropertySupport::Yes,
-    },
-    PropertyDoc {
-        scope: PropertyScope::Broker,
         name: "allow.everyone.if.no.acl.found",
         value_type: "BOOLEAN",
         default: Some("false"),

@@ -8,9 +8,9 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 
-use super::record::unpack;
+use super::record::payload_range;
 use super::{BatchError, BatchHeader, BatchRejection, TimestampType, varint};
-use crate::compress::Codec;
+use crate::compress::{Codec, with_produced};
 use crate::limits::BAD_RECORDS_MAX;
 
 /// The topic's rules for records.
@@ -80,13 +80,23 @@ pub fn check_records(
     rules: &RecordRules,
     limit_bytes: usize,
 ) -> Result<i64, BatchRejection> {
-    let payload = unpack(header, batch, limit_bytes)?;
+    let packed = batch.get(payload_range(header, batch)?).unwrap_or_default();
+    let check = |payload: &[u8]| check_payload(header, payload, rules);
+    with_produced(header.attributes.codec()?, packed, limit_bytes, check)
+        .map_err(BatchError::from)?
+}
+
+fn check_payload(
+    header: &BatchHeader,
+    payload: &[u8],
+    rules: &RecordRules,
+) -> Result<i64, BatchRejection> {
     let mut max_timestamp = -1;
     let mut bad = BadRecords {
         is_compressed: header.attributes.codec()? != Codec::None,
         ..BadRecords::default()
     };
-    let mut rest: &[u8] = &payload;
+    let mut rest = payload;
     for index in 0..header.record_count {
         let wrong = |what| BatchError::Record {
             index,

@@ -9,6 +9,8 @@
 //! | key, value | varint length (-1 is null), bytes |
 //! | headers | varint count; each: varint length and bytes of key, varint length (-1 is null) and bytes of value |
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 use super::{BatchError, BatchHeader, HEADER_BYTES, TimestampType, varint};
@@ -93,12 +95,11 @@ pub struct Records {
     payload: Bytes,
 }
 
-/// Decompresses the payload of a whole batch.
-pub(super) fn unpack(
+/// The bytes of a whole batch that follow its header.
+pub(super) fn payload_range(
     header: &BatchHeader,
-    batch: &Bytes,
-    limit_bytes: usize,
-) -> Result<Bytes, BatchError> {
+    batch: &[u8],
+) -> Result<Range<usize>, BatchError> {
     let size = header.size_in_bytes();
     if batch.len() < size {
         return Err(BatchError::Truncated {
@@ -106,7 +107,16 @@ pub(super) fn unpack(
             found: batch.len(),
         });
     }
-    let packed = batch.slice(HEADER_BYTES..size);
+    Ok(HEADER_BYTES..size)
+}
+
+/// Decompresses the payload of a whole batch.
+pub(super) fn unpack(
+    header: &BatchHeader,
+    batch: &Bytes,
+    limit_bytes: usize,
+) -> Result<Bytes, BatchError> {
+    let packed = batch.slice(payload_range(header, batch)?);
     Ok(match header.attributes.codec()? {
         Codec::None => packed,
         codec => Bytes::from(decompress(codec, &packed, limit_bytes)?),

@@ -37,11 +37,13 @@ pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> std::io::Result<()> {
     Ok(())
 }
 
-pub(super) fn decompress(input: &[u8], limit_bytes: usize) -> Result<Vec<u8>, CompressError> {
-    let mut out = Vec::new();
+pub(super) fn decompress(
+    input: &[u8],
+    limit_bytes: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), CompressError> {
     if !input.starts_with(&MAGIC) {
-        unpack_block(input, &mut out, limit_bytes)?;
-        return Ok(out);
+        return unpack_block(input, out, limit_bytes);
     }
     let mut rest = input
         .get(HEADER_BYTES..)
@@ -54,10 +56,10 @@ pub(super) fn decompress(input: &[u8], limit_bytes: usize) -> Result<Vec<u8>, Co
         let block = behind
             .get(..length)
             .ok_or_else(|| corrupt("truncated block"))?;
-        unpack_block(block, &mut out, limit_bytes)?;
+        unpack_block(block, out, limit_bytes)?;
         rest = behind.get(length..).unwrap_or_default();
     }
-    Ok(out)
+    Ok(())
 }
 
 fn unpack_block(block: &[u8], out: &mut Vec<u8>, limit_bytes: usize) -> Result<(), CompressError> {

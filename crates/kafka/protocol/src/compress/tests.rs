@@ -1,6 +1,6 @@
 //! Tests every codec: round trips, corrupt data and decompression bombs.
 
-use super::{Codec, CompressError, compress, decompress};
+use super::{Codec, CompressError, compress, decompress, with_produced};
 
 fn packed(codec: Codec, input: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
@@ -65,6 +65,56 @@ fn cut_or_changed_bytes_never_panic() {
             let _ = decompress(codec, &changed, 10_000);
         }
     }
+}
+
+fn produced(codec: Codec, input: &[u8]) -> Result<Vec<u8>, CompressError> {
+    with_produced(codec, input, 1 << 20, <[u8]>::to_vec)
+}
+
+#[test]
+fn a_truncated_or_extended_frame_is_rejected_and_the_next_one_is_read() {
+    let input = text(3_000);
+    for codec in [Codec::Gzip, Codec::Lz4, Codec::Zstd] {
+        let whole = packed(codec, &input);
+        let extended = [&whole[..], b"x"].concat();
+        let truncated = (0..whole.len()).map(|end| &whole[..end]);
+        for bad in truncated.chain([&extended[..]]) {
+            assert!(produced(codec, bad).is_err(), "{codec} {}", bad.len());
+            assert_eq!(produced(codec, &whole).unwrap(), input);
+        }
+        assert!(with_produced(codec, &whole, 100, |_| ()).is_err());
+        assert_eq!(produced(codec, &whole).unwrap(), input);
+    }
+}
+
+#[test]
+fn an_lz4_frame_may_have_checksums_and_a_size_but_no_linked_blocks() {
+    use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
+    let input = text(200_000);
+    for options in 0..16 {
+        let [blocks, content, size, is_linked] = [1, 2, 4, 8].map(|bit| options & bit != 0);
+        let info = FrameInfo::new()
+            .block_size(BlockSize::Max64KB)
+            .block_checksums(blocks)
+            .content_checksum(content)
+            .content_size(size.then_some(200_000))
+            .block_mode(if is_linked {
+                BlockMode::Linked
+            } else {
+                BlockMode::Independent
+            });
+        let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
+        std::io::Write::write_all(&mut encoder, &input).unwrap();
+        let frame = encoder.finish().unwrap();
+        assert_eq!(produced(Codec::Lz4, &frame).is_err(), is_linked);
+        assert_eq!(decompress(Codec::Lz4, &frame, 200_000).unwrap(), input);
+    }
+}
+
+#[test]
+fn several_zstd_frames_are_one_payload() {
+    let frames = [packed(Codec::Zstd, b"one"), packed(Codec::Zstd, b"two")];
+    assert_eq!(produced(Codec::Zstd, &frames.concat()).unwrap(), b"onetwo");
 }
 
 #[test]

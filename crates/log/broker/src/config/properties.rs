@@ -13,7 +13,6 @@ use mainstem_protocol::Str;
 use mainstem_security::providers::{PROVIDERS, Providers, Unresolved, placeholders};
 use mainstem_security::tls::CRL_FILE;
 use mainstem_stdx::properties as java;
-use mainstem_storage::RecordValidation;
 use mainstem_storage::disk::PAGE_BYTES;
 use mainstem_storage::limits::{
     JOURNAL_FILE_BYTES_MAX, TAIL_BLOCK_BYTES, TAIL_BLOCKS_MIN, TAIL_BYTES_MAX,
@@ -26,11 +25,10 @@ use super::{
 use crate::limits::JOURNAL_FILES_MAX;
 
 /// Mainstem's own properties, with their possible values.
-const OWN: [(&str, &[&str]); 4] = [
+const OWN: [(&str, &[&str]); 3] = [
     (oidc::ALLOW_HTTP, &["true", "false"]),
     (AUDIT, &["true", "false"]),
     (DURABILITY, &["disk", "page-cache"]),
-    (RECORD_VALIDATION, &["full", "uncompressed", "header"]),
 ];
 pub(super) const LISTENER_PREFIX: &str = "listener.name.";
 const AUDIT: &str = "audit.enable";
@@ -38,7 +36,6 @@ const DURABILITY: &str = "durability";
 const JOURNAL_BYTES: &str = "journal.bytes";
 const TAIL_BYTES: &str = "tail.bytes";
 const SCRUB_INTERVAL: &str = "log.scrub.interval.ms";
-const RECORD_VALIDATION: &str = "record.validation";
 
 /// Properties that were given and checked. All others have their defaults.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -404,15 +401,6 @@ impl BrokerProperties {
         let bytes = self.own(TAIL_BYTES).and_then(|it| it.parse().ok());
         let bytes = bytes.filter(|_| self.durability() == Durability::Disk);
         bytes.unwrap_or(0)
-    }
-
-    /// Which produced batches have all of their records checked.
-    pub(crate) fn record_validation(&self) -> RecordValidation {
-        match self.given(RECORD_VALIDATION) {
-            Some("full") => RecordValidation::Full,
-            Some("header") => RecordValidation::Header,
-            _ => RecordValidation::Uncompressed,
-        }
     }
 }
 

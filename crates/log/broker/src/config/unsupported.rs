@@ -37,6 +37,10 @@ pub(super) fn refuse(properties: &BrokerProperties) -> Result<(), PropertyError>
             why,
         })
     };
+    if properties.given("record.validation").is_some() {
+        let why = "this property was removed, because every record is validated".to_owned();
+        return refuse("record.validation", why);
+    }
     let words = |name| words(properties.given(name).unwrap_or_default());
     if words("authorizer.class.name").any(|class| class != STANDARD_AUTHORIZER) {
         let why = format!("Java plug-ins aren't supported; for ACLs, use {STANDARD_AUTHORIZER}");

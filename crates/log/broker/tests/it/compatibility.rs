@@ -32,7 +32,7 @@ const DIFFERENCES: &str = "
 
 | | Mainstem | Apache Kafka |
 |---|---|---|
-| produced batches | checks every record of uncompressed batches, and the header of compressed ones; `record.validation=full` checks everything ([why](adr/0002-batches-are-opaque.md)) | checks every record |
+| compressed batches | [rejects one](adr/0002-batches-are-opaque.md) that decompresses to more than 16 MiB and 64 times its size, or to more than 256 MiB | stores it |
 | `acks=25714`, the group state `mainstem.readers:TOPIC`, and `mainstem.replaces:ID` in CreateTopics | [extensions](adr/0064-replacing-a-topic.md) that check a replacement, and replace a topic atomically | an invalid value, no groups, and an error |
 | the topics of a new cluster | `mainstem.nodes`, with [the URLs of its services](network.md#how-commands-find-the-services); a standalone node has none | none |
 | compaction | takes internal topics first, then the dirtiest log | takes the dirtiest log first |

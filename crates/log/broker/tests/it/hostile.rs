@@ -267,7 +267,7 @@ fn invalid_batches_get_kafkas_error_code_and_are_not_stored() {
 }
 
 #[test]
-fn a_decompression_bomb_is_stored_without_being_unpacked() {
+fn a_decompression_bomb_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(dir.path());
     let mut wire = Wire::to(&node);
@@ -279,7 +279,10 @@ fn a_decompression_bomb_is_stored_without_being_unpacked() {
     builder.append(-1, None, Some(&vec![0; 64 << 20]), &[]);
     let bomb = builder.build().unwrap();
     assert!(bomb.len() < 100_000);
-    assert_eq!(code(&produce(&mut wire, "orders", bomb)), ErrorCode::None);
+    assert_eq!(
+        code(&produce(&mut wire, "orders", bomb)),
+        ErrorCode::InvalidRecord
+    );
     node.stop().unwrap();
 }
 

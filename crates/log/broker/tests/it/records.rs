@@ -1,16 +1,17 @@
 //! Tests batches with invalid records. Errors must have the same text as those of Apache Kafka 4.4.0.
 
 use bytes::Bytes;
-use mainstem_broker::start;
 use mainstem_protocol::ErrorCode;
-use mainstem_protocol::batch::{BatchBuilder, BatchHeader, BatchOptions};
+use mainstem_protocol::batch::{
+    BatchBuilder, BatchHeader, BatchOptions, HEADER_BYTES, LOG_OVERHEAD_BYTES,
+};
 use mainstem_protocol::compress::Codec;
 use mainstem_protocol::messages::produce_response::PartitionProduceResponse;
 
 use super::power_failure::set_config;
 use super::serving::{fetch_request, fetched};
 use super::slow_work::forged;
-use super::wire::{Wire, batch, code, config, node, produce, topic};
+use super::wire::{Wire, code, config, node, produce, topic};
 
 /// A batch of records with these timestamps and keys.
 fn records(codec: Codec, records: &[(i64, Option<&[u8]>)]) -> Bytes {
@@ -137,35 +138,44 @@ fn only_the_broker_sets_the_append_time() {
 }
 
 #[test]
-fn unreadable_batches_are_rejected_depending_on_record_validation() {
-    let accepted = [
-        ("full", [false, false]),
-        ("uncompressed", [false, true]),
-        ("header", [true, true]),
-    ];
-    for (validation, accepted) in accepted {
-        let dir = tempfile::tempdir().unwrap();
-        let option = format!("record.validation={validation}");
-        let node = start(config(dir.path(), &[&option])).unwrap();
-        let mut wire = Wire::to(&node);
-        topic(&mut wire, "orders");
-        for (codec, is_accepted) in [Codec::None, Codec::Lz4].into_iter().zip(accepted) {
-            // Two records according to the header, but one in the payload.
-            let broken = forged(&records(codec, &[(5, None)]), &[(23, 1), (57, 2)]);
-            let answer = produce(&mut wire, "orders", broken);
-            let expected = match is_accepted {
-                true => ErrorCode::None,
-                false => ErrorCode::InvalidRecord,
-            };
-            assert_eq!(code(&answer), expected, "{validation} {codec}");
-            assert!(answer.record_errors.is_empty());
+fn unreadable_batches_are_rejected() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let mut wire = Wire::to(&node);
+    topic(&mut wire, "orders");
+    for (stored, codec) in (0..).zip(Codec::ALL) {
+        let whole = records(codec, &[(5, None)]);
+        let truncated = (HEADER_BYTES..whole.len()).map(|end| {
+            let length = i32::try_from(end - LOG_OVERHEAD_BYTES).unwrap();
+            forged(&whole.slice(..end), &[(8, length)])
+        });
+        // Two records according to the header, but one in the payload.
+        let miscounted = forged(&whole, &[(23, 1), (57, 2)]);
+        for broken in truncated.chain([miscounted]) {
+            let length = broken.len();
+            let response = produce(&mut wire, "orders", broken);
+            assert_eq!(
+                code(&response),
+                ErrorCode::InvalidRecord,
+                "{codec} {length}"
+            );
+            assert!(response.record_errors.is_empty());
         }
+        let response = produce(&mut wire, "orders", whole);
         assert_eq!(
-            code(&produce(&mut wire, "orders", batch(b"x"))),
-            ErrorCode::None
+            (code(&response), response.base_offset),
+            (ErrorCode::None, stored)
         );
-        node.stop().unwrap();
     }
+    node.stop().unwrap();
+}
+
+#[test]
+fn the_validation_of_records_has_no_switch() {
+    let dir = tempfile::tempdir().unwrap();
+    let properties = config(dir.path(), &["record.validation=header"]).properties;
+    let refused = properties.check_together();
+    assert!(refused.unwrap_err().to_string().contains("was removed"));
 }
 
 #[test]

@@ -138,7 +138,7 @@ fn a_read_from_a_slow_disk_delays_no_other_connection() {
 #[test]
 fn large_payloads_are_validated_like_small_ones() {
     let dir = tempfile::tempdir().unwrap();
-    let node = start(config(dir.path(), &["record.validation=full"])).unwrap();
+    let node = node(dir.path());
     let mut wire = Wire::to(&node);
     topic(&mut wire, "orders");
     // The first batch unpacks to more than a core processes itself. The second is already large when it arrives.

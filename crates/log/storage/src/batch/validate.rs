@@ -12,7 +12,7 @@ use mainstem_protocol::compress::{Codec, CompressError};
 use crate::batch::marker::Marker;
 use crate::batch::verification::Verification;
 use crate::limits::{UNPACK_BYTES_MAX, UNPACK_BYTES_MIN, UNPACK_FACTOR};
-use crate::{CompressionPolicy, LogConfig, RecordValidation};
+use crate::{CompressionPolicy, LogConfig};
 
 /// A batch that passed all checks and matches the topic's settings.
 #[derive(Debug, Clone)]
@@ -103,13 +103,9 @@ pub fn validate_within(
         marker: None,
         verification: Verification::Open,
     };
-    if needs_walk(&header, config, &rules) {
-        let max_timestamp = check_records(&header, &valid.bytes, &rules, limit)?;
-        if config.timestamp_type == TimestampType::CreateTime {
-            valid.correct_timestamps(max_timestamp)?;
-        }
-    } else {
-        check_magic(&header, &valid.bytes).map_err(BatchRejection::from)?;
+    let max_timestamp = check_records(&header, &valid.bytes, &rules, limit)?;
+    if config.timestamp_type == TimestampType::CreateTime {
+        valid.correct_timestamps(max_timestamp)?;
     }
     if let CompressionPolicy::Codec(codec) = config.compression
         && header.attributes.codec().map_err(BatchRejection::from)? != codec
@@ -129,15 +125,15 @@ pub fn validate_within(
 }
 
 /// True if validation compresses or decompresses the records of this batch, which takes far longer than everything else.
-pub fn is_validation_costly(bytes: &[u8], config: &LogConfig, now_ms: i64) -> bool {
+pub fn is_validation_costly(bytes: &[u8], config: &LogConfig) -> bool {
     let Ok(header) = BatchHeader::parse(bytes) else {
         return false;
     };
     let Ok(codec) = header.attributes.codec() else {
         return false;
     };
-    let is_unpacked = codec != Codec::None && needs_walk(&header, config, &rules(config, now_ms));
-    is_unpacked || matches!(config.compression, CompressionPolicy::Codec(other) if other != codec)
+    codec != Codec::None
+        || matches!(config.compression, CompressionPolicy::Codec(other) if other != codec)
 }
 
 fn unpack_limit(batch: &[u8]) -> usize {
@@ -152,42 +148,6 @@ fn rules(config: &LogConfig, now_ms: i64) -> RecordRules {
         needs_keys: config.compact,
         timestamps: (config.timestamp_type == TimestampType::CreateTime)
             .then_some(earliest..=latest),
-    }
-}
-
-/// Whether the records themselves must be checked, because the header isn't enough.
-fn needs_walk(header: &BatchHeader, config: &LogConfig, rules: &RecordRules) -> bool {
-    let is_wanted = match config.record_validation {
-        RecordValidation::Full => true,
-        RecordValidation::Uncompressed => header.attributes.codec() == Ok(Codec::None),
-        RecordValidation::Header => false,
-    };
-    let may_be_early = config.timestamp_before_max_ms != i64::MAX;
-    let is_timestamp_unclear = match &rules.timestamps {
-        // Some clients leave the highest timestamp at -1. A search by time would skip their batches.
-        Some(range) => {
-            may_be_early || !(header.base_timestamp..=*range.end()).contains(&header.max_timestamp)
-        }
-        None => false,
-    };
-    let says_append_time = header.attributes.timestamp_type() == TimestampType::LogAppendTime;
-    is_wanted || rules.needs_keys || is_timestamp_unclear || says_append_time
-}
-
-/// Checks that the payload starts as its codec demands. This finds a wrong codec without unpacking anything.
-fn check_magic(header: &BatchHeader, batch: &[u8]) -> Result<(), BatchError> {
-    let codec = header.attributes.codec()?;
-    match (codec, batch.get(HEADER_BYTES..).unwrap_or_default()) {
-        // A raw snappy block has no magic number.
-        (Codec::None | Codec::Snappy, _)
-        | (Codec::Gzip, [0x1f, 0x8b, 8, ..])
-        | (Codec::Lz4, [0x04, 0x22, 0x4d, 0x18, ..])
-        // The second is a skippable frame (RFC 8878).
-        | (Codec::Zstd, [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..]) => Ok(()),
-        _ => {
-            let what = "it doesn't start with the codec's magic number".to_owned();
-            Err(CompressError::Corrupt { codec, what }.into())
-        }
     }
 }
 

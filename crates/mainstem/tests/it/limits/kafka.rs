@@ -107,7 +107,7 @@ fn produce(wire: &mut Wire, detail: &str, n: usize) -> Outcome {
                 ..Default::default()
             });
             // The record takes 13 bytes beside its value.
-            builder.append(-1, None, Some(&vec![b'a'; n - 13]), &[]);
+            builder.append(-1, None, Some(&noisy(n - 13)), &[]);
             stored(
                 wire,
                 &produce_request(&format!("packed{n}"), builder.build().unwrap()),
@@ -349,4 +349,16 @@ async fn stranger(site: &Site, n: usize) -> Outcome {
     length
         .map(|it| it.to_string())
         .map_err(|_| "closed".to_owned())
+}
+
+/// Bytes that compress to a fiftieth. The node rejects a large batch that grows to more than 64 times its size.
+fn noisy(length: usize) -> Vec<u8> {
+    let (mut bytes, mut random) = (vec![b'a'; length], 1_u64);
+    for byte in &mut bytes[..length / 50] {
+        random = random
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1);
+        *byte = random.to_be_bytes()[0];
+    }
+    bytes
 }

@@ -159,11 +159,16 @@ async fn a_compression_bomb_is_an_error() {
         ..ProducerOptions::default()
     };
     let producer = Producer::new(&site.cluster, options);
-    let (zeros, empty) = (
-        vec![0; UNPACK_BYTES_MAX],
-        vec![(&b""[..], None); UNPACK_BYTES_MAX / 64],
-    );
-    for (partition, value, headers) in [(0, &zeros[..], &[][..]), (1, &[], &empty)] {
+    // The node rejects a batch that grows to more than 64 times its size, so the value begins with noise.
+    let (mut value, mut random) = (vec![0_u8; UNPACK_BYTES_MAX], 1_u64);
+    for byte in &mut value[..UNPACK_BYTES_MAX / 50] {
+        random = random
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1);
+        *byte = random.to_be_bytes()[0];
+    }
+    let empty = vec![(&b""[..], None); UNPACK_BYTES_MAX / 64];
+    for (partition, value, headers) in [(0, &value[..], &[][..]), (1, &[], &empty)] {
         let record = NewRecord {
             partition: Some(partition),
             timestamp: 7,

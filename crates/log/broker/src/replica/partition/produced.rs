@@ -69,7 +69,7 @@ impl Leadership {
     ) -> Result<ValidBatch, PartitionError> {
         let config = self.config.load_full();
         let is_small = records.len() <= CORE_VALIDATION_BYTES;
-        if is_small || !is_validation_costly(&records, &config, now_ms) {
+        if is_small || !is_validation_costly(&records, &config) {
             let valid = validate_within(records.clone(), &config, now_ms, CORE_UNPACK_BYTES);
             match valid {
                 Err(invalid) if invalid.is_unpacked_too_large() => {}
