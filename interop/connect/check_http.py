@@ -136,7 +136,7 @@ def cluster():
     clients = [pool.submit(client, name) for name in "abcd"]
     try:
         progress()
-        uncommitted = Counter(nodes[0].run("consume", "once", "--until-end").splitlines())
+        uncommitted = Counter(nodes[0].run("consume", "once", "--until-end", "--uncommitted").splitlines())
         check("a race leaves no aborted copies", set(uncommitted.values()), {1})
         for kill in range(KILLS):
             nodes[kill % 3].restart()

@@ -9,6 +9,9 @@ pub(crate) const LAST_RECORDS_MAX: u64 = 100_000;
 /// Partitions that `consume --last` reads together, and the bytes of records that they may hold until each is read to its end.
 pub(crate) const LAST_PARTITIONS: usize = 1_000;
 pub(crate) const LAST_BYTES: usize = 64 * 1024 * 1024;
+/// How long `consume --until-end` and `--last` wait for open transactions, and how often they check.
+pub(crate) const OPEN_TRANSACTION_WAIT: Duration = Duration::from_secs(2);
+pub(crate) const OPEN_TRANSACTION_POLL: Duration = Duration::from_millis(20);
 /// The longest name of a profile.
 pub(crate) const PROFILE_NAME_BYTES_MAX: usize = 64;
 /// The longest password.

@@ -13,7 +13,7 @@ use mainstem_protocol::Str;
 use serde_json::{Value, json};
 
 use crate::error::TerminalError;
-use crate::lossless::Line;
+use crate::lossless::{JsonBytes, Line};
 use crate::spelling::RecordLayout;
 use crate::streams::{Escaping, stdout, stdout_is_terminal, warn};
 #[cfg(feature = "products")]
@@ -46,9 +46,12 @@ pub struct RecordPrinter {
     out: Escaping<BufWriter<std::io::Stdout>>,
 }
 
-/// Converts bytes to text, with replacement characters for invalid UTF-8.
-fn text(bytes: Option<&bytes::Bytes>) -> Value {
-    bytes.map_or(Value::Null, |bytes| json!(String::from_utf8_lossy(bytes)))
+/// A string, or `{"base64": "..."}` for bytes that aren't UTF-8.
+fn json_bytes(bytes: Option<&[u8]>) -> Value {
+    bytes.map_or(Value::Null, |bytes| match str::from_utf8(bytes) {
+        Ok(text) => json!(text),
+        Err(_) => json!(JsonBytes::of(bytes)),
+    })
 }
 
 impl RecordPrinter {
@@ -143,13 +146,6 @@ impl RecordPrinter {
     /// Why the record's bytes can't be recovered from the output.
     fn loss(&self, record: &Record) -> Option<&'static str> {
         match self.style {
-            OutputFormat::Json => {
-                let parts = record.key.iter().chain(&record.value);
-                let headers = record.headers.iter();
-                let headers = headers.flat_map(|(key, value)| value.iter().chain([key]));
-                let is_binary = parts.chain(headers).any(|it| str::from_utf8(it).is_err());
-                is_binary.then_some("has bytes that aren't UTF-8, and JSON shows them as U+FFFD")
-            }
             OutputFormat::Lines(_) if !stdout_is_terminal() => {
                 let value = record.value.as_deref().unwrap_or_default();
                 let is_split = memchr::memchr(b'\n', value).is_some();
@@ -163,15 +159,15 @@ impl RecordPrinter {
         let headers: Vec<Value> = record
             .headers
             .iter()
-            .map(|(key, value)| json!({"key": String::from_utf8_lossy(key), "value": text(value.as_ref())}))
+            .map(|(key, value)| json!({"key": json_bytes(Some(key)), "value": json_bytes(value.as_deref())}))
             .collect();
         let mut object = json!({
             "topic": record.topic.as_str(),
             "partition": record.partition,
             "offset": record.offset,
             "timestamp": rfc3339(record.timestamp),
-            "key": text(record.key.as_ref()),
-            "value": text(record.value.as_ref()),
+            "key": json_bytes(record.key.as_deref()),
+            "value": json_bytes(record.value.as_deref()),
             "headers": headers,
         });
         if let Some(count) = self.delivery_count {

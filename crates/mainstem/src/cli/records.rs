@@ -114,9 +114,12 @@ pub(crate) struct ConsumeOptions {
     /// Print null keys and values as NULL. Without it, they look like empty ones.
     #[arg(long, short_alias = 'Z')]
     pub(crate) show_null: bool,
-    /// Use read_committed: skip the records of open and aborted transactions. Connectors and views write in transactions.
+    /// Use read_committed: skip aborted records, and read no further than the first open transaction. This is the default.
     #[arg(long)]
     pub(crate) committed: bool,
+    /// Use read_uncommitted: also print the records of open and aborted transactions.
+    #[arg(long, conflicts_with = "committed")]
+    pub(crate) uncommitted: bool,
     /// Print keys and values as they are. Without it, those with a schema id are decoded into JSON, and a terminal shows control characters as escapes.
     #[arg(long)]
     pub(crate) raw: bool,

@@ -35,13 +35,14 @@ pub(crate) async fn run(global: &Global, options: &ConsumeOptions) -> Result<(),
     let source = Source::find(cluster, options).await?;
     if let Some(count) = options.last {
         let count = usize::try_from(count).unwrap_or(usize::MAX);
+        let ends = source.settled_ends(global).await?;
         printer
-            .print(&last::last(&source, count).await?, None)
+            .print(&last::last(&source, &ends, count).await?, None)
             .await?;
         return Ok(());
     }
     let ends = match options.until_end {
-        true => Some(source.ends().await?),
+        true => Some(source.settled_ends(global).await?),
         false => None,
     };
     if let Some(group) = &options.share {

@@ -1,4 +1,4 @@
-//! Tests `consume --committed`.
+//! Tests which transactions `consume` prints.
 
 use mainstem_client::{
     Cluster, ClusterOptions, NewRecord, TransactionOutcome, TransactionalWriter, WriterOptions,
@@ -31,9 +31,19 @@ async fn open_and_aborted_transactions_are_left_out() {
             _ => {}
         }
     }
-    assert_eq!(node.must("consume t -e").lines(), values);
-    for how in ["-e", "--last 1", "-e --group g"] {
-        let done = node.must(&format!("consume t --committed {how}"));
+    assert_eq!(node.must("consume t -e --uncommitted").lines(), values);
+    for how in ["-e", "--last 1 --committed", "-e --group g"] {
+        let done = node.must(&format!("consume t {how}"));
         assert_eq!(done.lines(), ["committed"], "{how}");
+        let note = "stopping at an open transaction, at offset 4";
+        assert!(done.err.contains(note), "{how}: {}", done.err);
     }
+    assert!(matches!(
+        writer.commit().await,
+        TransactionOutcome::Committed
+    ));
+    let done = node.must("consume t -e");
+    assert_eq!((done.lines(), &*done.err), (vec!["committed", "open"], ""));
+    let saved = node.must("consume t -e --lossless").out;
+    assert!(saved.lines().count() == 2 && !saved.contains("aborted"));
 }

@@ -104,14 +104,43 @@ fn saved_records_come_back_byte_for_byte() {
 }
 
 #[test]
+fn json_has_every_byte_of_keys_values_and_headers() {
+    use serde_json::Value;
+    let dir = tempfile::tempdir().unwrap();
+    let node = start(dir.path());
+    let parts = |option: &str| {
+        let done = node.must(&format!("consume a --until-end -p 0 {option}"));
+        assert_eq!(done.err, "");
+        let mut parts = Vec::new();
+        for line in done.lines() {
+            let record: Value = serde_json::from_str(line).unwrap();
+            for pair in record["headers"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .chain([&record])
+            {
+                parts.extend([pair["key"].clone(), pair["value"].clone()]);
+            }
+        }
+        parts
+    };
+    let (printed, saved) = (parts("--json --raw"), parts("--lossless"));
+    assert!(printed.len() == saved.len() && printed.iter().any(|it| it["base64"].is_string()));
+    for (printed, saved) in printed.iter().zip(&saved) {
+        // Only the lossless format encodes text with control characters.
+        let is_text = |text: &str| text.contains(char::is_control) && !text.contains('\u{fffd}');
+        assert!(
+            printed == saved || printed.as_str().is_some_and(is_text),
+            "{printed}"
+        );
+    }
+}
+
+#[test]
 fn lossy_output_warns_and_a_damaged_line_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path());
-    has(
-        &node.run("consume a --until-end --json"),
-        0,
-        "offset 0 of partition 0 has bytes that aren't UTF-8",
-    );
     has(
         &node.run("consume a --offset 3 --max 1"),
         0,

@@ -35,6 +35,7 @@ consume t -n 1 => consume t --max 1
 consume t -n 1 --format %s => consume t --max 1 --layout %s
 consume -t t -o end -c 1 => consume t --offset end --max 1
 consume --topic t --max-messages 2 --isolation-level read_committed --consumer.config f => consume t --max 2 --committed --command-config f
+consume t --isolation-level read_uncommitted => consume t --uncommitted
 group --list => group list
 consumer-groups --list => group list
 topics --create --topic t --if-not-exists => topic create t --if-not-exists

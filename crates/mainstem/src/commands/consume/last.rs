@@ -36,10 +36,13 @@ struct Search {
 }
 
 /// Returns the last `count` records, ordered by time. Records of one partition keep their order.
-pub(super) async fn last(source: &Source, count: usize) -> Result<Vec<Record>, Failure> {
-    let ends = source.ends().await?;
+pub(super) async fn last(
+    source: &Source,
+    ends: &PartitionOffsets,
+    count: usize,
+) -> Result<Vec<Record>, Failure> {
     let starts = source.offsets(OffsetSpec::Earliest).await?;
-    let mut search = Search::new(&starts, &ends, count);
+    let mut search = Search::new(&starts, ends, count);
     while !search.waiting.is_empty() {
         for tail in search
             .waiting

@@ -39,11 +39,16 @@ pub(super) async fn run(
     ends: Option<PartitionOffsets>,
     mut printer: RecordPrinter,
 ) -> Result<(), Failure> {
-    if options.committed {
+    if options.committed || options.uncommitted {
+        let level = if options.committed {
+            "committed"
+        } else {
+            "uncommitted"
+        };
         return Err(Failure::usage(
-            "--committed can't be combined with --share",
+            format!("--{level} can't be combined with --share"),
             format!(
-                "set it for the whole queue: mainstem config set --group {group} share.isolation.level=read_committed"
+                "set it for the whole queue: mainstem config set --group {group} share.isolation.level=read_{level}"
             ),
         ));
     }

@@ -1,16 +1,17 @@
 //! The consumed topic: its partitions, where to start, and whether it still exists.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use mainstem_client::{ClientError, Cluster, ConsumerOptions, Isolation, OffsetSpec, StartOffset};
 use mainstem_protocol::{ErrorCode, Str};
 pub(super) use mainstem_terminal::printer::PartitionOffsets;
 use mainstem_terminal::spelling::StartPosition;
 
-use crate::cli::ConsumeOptions;
+use crate::cli::{ConsumeOptions, Global};
 use crate::commands::{chosen_partitions, existing_topic};
 use crate::failure::Failure;
-use crate::output::thousands;
+use crate::limits::{OPEN_TRANSACTION_POLL, OPEN_TRANSACTION_WAIT};
+use crate::output::{say, thousands};
 
 /// How long to wait before a retry.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -35,9 +36,10 @@ impl Source {
             topic: Str::from(name),
             partitions: chosen_partitions(name, count, options.partition)?,
             id: topic.id,
-            isolation: match options.committed {
-                true => Isolation::ReadCommitted,
-                false => Isolation::ReadUncommitted,
+            // A queue has its own isolation level, and ends where the log does.
+            isolation: match options.uncommitted || options.share.is_some() {
+                true => Isolation::ReadUncommitted,
+                false => Isolation::ReadCommitted,
             },
         })
     }
@@ -60,6 +62,29 @@ impl Source {
         self.offsets(end).await
     }
 
+    /// The end of the records that exist now. A commit returns before its records are visible, so this waits a little for open transactions.
+    pub(super) async fn settled_ends(&self, global: &Global) -> Result<PartitionOffsets, Failure> {
+        let mut ends = self.offsets(OffsetSpec::Latest).await?;
+        let deadline = Instant::now() + OPEN_TRANSACTION_WAIT;
+        while self.isolation == Isolation::ReadCommitted {
+            let mut held = self.ends().await?;
+            held.retain(|place, stable| ends.get(place).is_some_and(|end| *stable < *end));
+            let Some(((_, partition), offset)) = held.first_key_value() else {
+                break;
+            };
+            if Instant::now() >= deadline {
+                let text = format!(
+                    "stopping at an open transaction, at offset {offset} of partition {partition}; to read past it: --uncommitted"
+                );
+                say(global, &text);
+                ends.extend(held);
+                break;
+            }
+            tokio::time::sleep(OPEN_TRANSACTION_POLL).await;
+        }
+        Ok(ends)
+    }
+
     /// The first offset of each partition, or the offset after its last record.
     pub(super) async fn offsets(&self, spec: OffsetSpec) -> Result<PartitionOffsets, Failure> {
         let partitions = self.partitions.iter();
@@ -71,7 +96,11 @@ impl Source {
 
     /// Where each partition starts for `--offset`. A partition without this offset starts at its nearest one. Fails if no partition has it.
     pub(super) async fn at(&self, place: StartPosition) -> Result<PartitionOffsets, Failure> {
-        let ends = self.ends().await?;
+        // An offset after an open transaction exists, although it can't be read yet.
+        let ends = match place {
+            StartPosition::At(_) => self.offsets(OffsetSpec::Latest).await?,
+            _ => self.ends().await?,
+        };
         let starts = self.offsets(OffsetSpec::Earliest).await?;
         let kept = ends.into_iter().map(|(place, end)| {
             let start = starts.get(&place).copied().unwrap_or(0).min(end);
