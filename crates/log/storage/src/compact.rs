@@ -155,6 +155,8 @@ struct Pass {
     map: KeyMap,
     /// The map has seen every record of the dirty part below this offset.
     mapped_end: i64,
+    /// When the first of the tombstones and markers that were kept can go.
+    tombstones_expire_ms: i64,
     stats: CompactionStats,
 }
 
@@ -193,6 +195,7 @@ impl Log {
                 rules: Rules::of(self, now_ms),
                 map: KeyMap::new(keys, limits.key_map_bytes, limits.load_factor),
                 mapped_end: dirt.start,
+                tombstones_expire_ms: i64::MAX,
                 stats: CompactionStats::default(),
             },
             phase: Phase::Map(Box::new(Mapping::new(dirt.start, dirty))),

@@ -100,3 +100,5 @@ pub const CUT_RETENTION_MS: i64 = 7 * 24 * 3_600 * 1_000;
 /// Up to this much of `min.compaction.lag.ms` counts from the write, too. Otherwise a record with an old timestamp could remove a version
 /// that a running query needs.
 pub const COMPACTION_WRITE_LAG_MS: i64 = 15_000;
+/// The pause between two passes whose only purpose is to remove tombstones that wait for another replica.
+pub const TOMBSTONE_RETRY_MS: i64 = 600_000;

@@ -53,6 +53,8 @@ pub struct Log {
     pub(crate) epochs: LeaderEpochs,
     /// Everything below this offset was compacted.
     pub(crate) compacted_to: i64,
+    /// When the next tombstone or marker below it can go. It is 0 until a pass has seen them.
+    pub(crate) tombstones_expire_ms: i64,
     pub(crate) expiry: Expiry,
     /// The offset of the latest file of [`crate::recovery::cuts`], when the log was opened.
     pub(crate) cut_at: Option<i64>,

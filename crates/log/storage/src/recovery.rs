@@ -83,6 +83,14 @@ impl OpenMode {
         }
     }
 
+    /// What the first sync must cover besides the segments.
+    fn unsynced_names(&self, is_new: bool) -> Unsynced {
+        match self.clean || (self.is_synced && !is_new) {
+            true => Unsynced::default(),
+            false => Unsynced::with_names(),
+        }
+    }
+
     /// Whether files of the segment before `next` may never have been synced. Right after a roll, the recovery point can be the
     /// base offset of the new segment while the indexes of the closed one still wait for their sync.
     fn may_be_unsynced(&self, next: Option<i64>) -> bool {
@@ -143,10 +151,7 @@ impl Log {
             segments: Vec::new(),
             scanned: BTreeMap::new(),
             end: mode.log_start,
-            unsynced: match mode.clean || (mode.is_synced && !listing.segments.is_empty()) {
-                true => Unsynced::default(),
-                false => Unsynced::with_names(),
-            },
+            unsynced: mode.unsynced_names(listing.segments.is_empty()),
             repair: None,
             bases: listing.segments.clone(),
             damaged_at: None,
@@ -193,6 +198,7 @@ impl Log {
             segments,
             epochs,
             compacted_to: mode.compacted_within(log_end),
+            tombstones_expire_ms: 0,
             expiry: Expiry::ALONE,
             cut_at: cut_at.or(listing.cut.map(|(offset, _)| offset)),
             damaged_at,

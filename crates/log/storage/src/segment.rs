@@ -50,6 +50,8 @@ pub(crate) struct Segment {
     /// Highest timestamp of the first batch. `segment.ms` counts from it.
     first_timestamp: Option<i64>,
     created_ms: i64,
+    /// Time of the first write, if this process did it.
+    first_write_ms: Option<i64>,
     /// Time of the last write. Retention uses it when no batch has a timestamp.
     modified_ms: i64,
     bytes_since_entry: u64,
@@ -88,6 +90,7 @@ impl Segment {
             max_timestamp_offset: -1,
             first_timestamp: None,
             created_ms: now_ms,
+            first_write_ms: None,
             modified_ms: now_ms,
             bytes_since_entry: 0,
             recent: VecDeque::new(),
@@ -135,6 +138,7 @@ impl Segment {
             max_timestamp_offset: base_offset + i64::from(relative),
             first_timestamp,
             created_ms: now_ms,
+            first_write_ms: None,
             modified_ms,
             bytes_since_entry: 0,
             recent: VecDeque::new(),
@@ -160,6 +164,7 @@ impl Segment {
             max_timestamp_offset: -1,
             first_timestamp: None,
             created_ms: now_ms,
+            first_write_ms: None,
             modified_ms,
             bytes_since_entry: 0,
             recent: VecDeque::new(),
@@ -181,9 +186,19 @@ impl Segment {
         self.max_timestamp
     }
 
-    /// Highest timestamp of the first batch.
-    pub(crate) fn first_timestamp(&self) -> Option<i64> {
-        self.first_timestamp
+    /// The time that `max.compaction.lag.ms` counts from: the timestamp of the first batch, unless it was written earlier. `None` without batches.
+    pub(crate) fn oldest_ms(&self) -> Option<i64> {
+        let written_ms = self.first_write_ms.unwrap_or(self.modified_ms);
+        self.first_timestamp.map(|first| match first {
+            ..=0 => written_ms,
+            first => first.min(written_ms),
+        })
+    }
+
+    /// Time of the first write, or an estimate if another process did it. `None` without batches.
+    pub(crate) fn first_write_ms(&self) -> Option<i64> {
+        self.oldest_ms()
+            .map(|oldest| self.first_write_ms.unwrap_or(oldest))
     }
 
     /// Time of the last write.
@@ -273,6 +288,9 @@ impl Segment {
         self.make_room()?;
         let ends_tail = self.file.append(self.size, head, tail)?;
         self.modified_ms = now_ms;
+        if self.size == 0 {
+            self.first_write_ms = Some(now_ms);
+        }
         self.note(header, interval);
         Ok(ends_tail)
     }

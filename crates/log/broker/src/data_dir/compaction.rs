@@ -161,6 +161,7 @@ impl Compactor {
         let now_ms = self.clock.now_ms()?;
         let partitions = self.partitions.all().into_iter();
         let due = partitions
+            .inspect(|partition| partition.close_overdue_segment(now_ms))
             .filter_map(|partition| Some((partition.compaction_need(now_ms)?, partition)));
         let (_, next) = due.max_by(|(one, _), (other, _)| {
             let order = one.partial_cmp(other);

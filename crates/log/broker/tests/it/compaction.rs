@@ -15,7 +15,7 @@ use super::metrics::{get, samples};
 use super::offsets::committed;
 use super::power_failure::set_config;
 use super::serving::{fetch_request, fetched};
-use super::wire::{Wire, config, produce};
+use super::wire::{Wire, config, now_ms, produce};
 
 const KEYS: i64 = 10;
 const RECORDS_PER_BATCH: i64 = 5;
@@ -156,6 +156,65 @@ fn compaction_can_be_turned_on_later_and_begins_at_the_log_start() {
         read_all(&mut wire).0 <= 15
     });
     running.stop().unwrap();
+}
+
+/// Whether a segment of the topic has these bytes.
+fn is_on_disk(dir: &Path, text: &[u8]) -> bool {
+    let files = std::fs::read_dir(dir.join("orders-0")).unwrap();
+    // A file that disappears meanwhile may have moved its bytes to one that isn't listed.
+    files
+        .map(|file| std::fs::read(file.unwrap().path()))
+        .any(|bytes| match bytes {
+            Ok(bytes) => bytes.windows(text.len()).any(|it| it == text),
+            Err(_) => true,
+        })
+}
+
+#[test]
+fn the_maximum_lag_erases_a_value_and_its_key_without_further_writes() {
+    // Records without a timestamp, with an old one, and with one from the future.
+    for (timestamp, restarts) in [(-1, false), (5, true), (now_ms() + 1_800_000, false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut running = node(dir.path(), &[]);
+        let mut wire = Wire::to(&running);
+        let configs = [("cleanup.policy", "compact"), ("delete.retention.ms", "50")];
+        topic_with(&mut wire, "orders", &configs);
+        for (key, value) in [
+            ("kept", Some("stays")),
+            ("ann", Some("ann@example.com")),
+            ("ann", None),
+        ] {
+            let mut builder = BatchBuilder::new(BatchOptions::default());
+            let key = format!("<{key}>");
+            builder.append(
+                timestamp,
+                Some(key.as_bytes()),
+                value.map(str::as_bytes),
+                &[],
+            );
+            assert_eq!(
+                produce(&mut wire, "orders", builder.build().unwrap()).error_code,
+                0
+            );
+        }
+        if restarts {
+            running.stop().unwrap();
+            running = node(dir.path(), &[]);
+            wire = Wire::to(&running);
+        }
+        set_config(&mut wire, "orders", "max.compaction.lag.ms", "20");
+        for text in ["ann@example.com", "<ann>"] {
+            wait_until(text, || !is_on_disk(dir.path(), text.as_bytes()));
+        }
+        running.stop().unwrap();
+        let running = node(dir.path(), &[]);
+        assert!(running.report.repairs.is_empty());
+        let mut wire = Wire::to(&running);
+        let (_, end, bytes) = fetched(&wire.ask(12, &fetch_request(0, 0)));
+        assert!(end == 3 && bytes.windows(5).any(|it| it == b"stays"));
+        assert_eq!(produce(&mut wire, "orders", numbered(3)).base_offset, 3);
+        running.stop().unwrap();
+    }
 }
 
 #[test]

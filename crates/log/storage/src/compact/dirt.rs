@@ -7,10 +7,13 @@
 //! | | clean | clean up to 50 | dirty | dirty, but has an open transaction | active |
 //!
 //! The dirty part is 50 to 119: compaction ends where the segment with the first open transaction starts.
+//!
+//! Unlike Kafka, we keep `max.compaction.lag.ms` without further writes: the active segment closes by the clock, and expired tombstones get a pass.
 
+use super::Compaction;
 use crate::LogConfig;
 use crate::limits::COMPACTION_WRITE_LAG_MS;
-use crate::log::Log;
+use crate::log::{Log, LogError};
 use crate::segment::Segment;
 
 /// The dirty part of a log: records that no pass has compacted yet.
@@ -26,6 +29,8 @@ pub struct Dirt {
     pub dirty_bytes: u64,
     /// How much longer than `max.compaction.lag.ms` the oldest dirty record has waited; 0 if it hasn't.
     pub overdue_ms: i64,
+    /// True if the topic has a `max.compaction.lag.ms`, and the clean part may have tombstones that can go.
+    pub has_expired_tombstones: bool,
 }
 
 impl Dirt {
@@ -40,7 +45,8 @@ impl Dirt {
     /// Whether the log should be compacted now.
     pub fn is_due(&self, config: &LogConfig) -> bool {
         let is_overdue = self.overdue_ms > 0 && self.dirty_bytes > 0;
-        config.compact && (is_overdue || self.ratio() > config.min_dirty_ratio)
+        config.compact
+            && (is_overdue || self.has_expired_tombstones || self.ratio() > config.min_dirty_ratio)
     }
 }
 
@@ -60,6 +66,30 @@ impl Log {
         self.compacted_to = upto;
     }
 
+    /// Records when the tombstones expire that a finished pass has kept.
+    pub fn note_tombstones(&mut self, finished: &Compaction) {
+        self.tombstones_expire_ms = finished.pass.tombstones_expire_ms;
+    }
+
+    /// Closes the active segment if its first write is older than `max.compaction.lag.ms`. Returns true if it did. Then the log needs a flush.
+    ///
+    /// Timestamps don't count here. With old ones, every batch would close a segment and cause a pass over the whole log.
+    pub fn close_overdue_segment(&mut self, now_ms: i64) -> Result<bool, LogError> {
+        let due_ms = now_ms.saturating_sub(self.config.max_compaction_lag_ms);
+        let first_ms = self.segments.active().first_write_ms();
+        if !self.config.compact || first_ms.is_none_or(|first_ms| first_ms >= due_ms) {
+            return Ok(false);
+        }
+        self.check_online()?;
+        self.store_aborted()
+            .and_then(|aborted| {
+                self.segments
+                    .roll(&self.producers.snapshot(), aborted, now_ms)
+            })
+            .map_err(|error| self.handle_io_error(&error))?;
+        Ok(true)
+    }
+
     /// Measures the dirty part.
     pub fn dirt(&self, high_watermark: i64, now_ms: i64) -> Dirt {
         let start = self.compacted_to.max(self.log_start);
@@ -75,6 +105,10 @@ impl Log {
             clean_bytes: clean.map(size_of).sum(),
             dirty_bytes: dirty.map(size_of).sum(),
             overdue_ms: self.compaction_overdue_ms(start, now_ms),
+            has_expired_tombstones: self.config.max_compaction_lag_ms < i64::MAX
+                && self.tombstones_expire_ms <= now_ms
+                && self.log_start < start
+                && start <= end,
         }
     }
 
@@ -102,8 +136,7 @@ impl Log {
 
     fn compaction_overdue_ms(&self, start: i64, now_ms: i64) -> i64 {
         let closed = self.closed_from(start);
-        let first = closed.filter_map(Segment::first_timestamp);
-        let oldest = first.filter(|timestamp| *timestamp > 0).min();
+        let oldest = closed.filter_map(Segment::oldest_ms).min();
         let due = now_ms.saturating_sub(self.config.max_compaction_lag_ms.max(0));
         oldest.map_or(0, |oldest| due.saturating_sub(oldest).max(0))
     }

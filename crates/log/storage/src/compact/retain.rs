@@ -9,7 +9,7 @@ use mainstem_protocol::batch::{BatchError, BatchHeader, RecordRef, records, reta
 
 use super::key_map::KeyMap;
 use super::open_transactions::OpenTransactions;
-use crate::limits::UNPACK_BYTES_MAX;
+use crate::limits::{TOMBSTONE_RETRY_MS, UNPACK_BYTES_MAX};
 use crate::log::Log;
 use crate::log::expiry::Expiry;
 
@@ -90,10 +90,7 @@ impl Rules {
             false => transactions.meet_data(header),
         };
         let horizon = header.delete_horizon_ms();
-        let is_past_horizon = horizon.is_some_and(|horizon| {
-            let marked_ms = horizon.saturating_sub(self.delete_retention_ms);
-            horizon <= self.now_ms && self.expiry.allows(header.last_offset(), marked_ms)
-        });
+        let is_past_horizon = self.is_past_horizon(header);
         let drops_all = is_useless && (!is_control || is_past_horizon);
         let keeps_header = is_last || self.is_last_of_producer(header);
         if drops_all && !keeps_header {
@@ -137,6 +134,23 @@ impl Rules {
         let new_horizon = self.now_ms.saturating_add(self.delete_retention_ms);
         let horizon = horizon.or(needs_horizon.then_some(new_horizon));
         Ok(Retained::Part(retain_records(header, &kept, horizon)?))
+    }
+
+    fn is_past_horizon(&self, header: &BatchHeader) -> bool {
+        header.delete_horizon_ms().is_some_and(|horizon| {
+            let marked_ms = horizon.saturating_sub(self.delete_retention_ms);
+            horizon <= self.now_ms && self.expiry.allows(header.last_offset(), marked_ms)
+        })
+    }
+
+    /// When a later pass may remove the tombstones or the marker of a batch that this pass has kept. `None` if it has none.
+    pub(super) fn expires_ms(&self, kept: &BatchHeader) -> Option<i64> {
+        let horizon = kept.delete_horizon_ms()?;
+        // With `delete.retention.ms=0`, this pass has just set the horizon.
+        if horizon >= self.now_ms {
+            return Some(horizon.saturating_add(1));
+        }
+        (!self.is_past_horizon(kept)).then(|| self.now_ms.saturating_add(TOMBSTONE_RETRY_MS))
     }
 
     /// Calls `see` with the key and the offset of each record that has a key, until it returns false.

@@ -189,6 +189,8 @@ impl Group {
                 }
             }
         }
+        let expiries = headers.iter().filter_map(|it| pass.rules.expires_ms(it));
+        pass.tombstones_expire_ms = expiries.fold(pass.tombstones_expire_ms, i64::min);
         let ended = transactions.take_with_data().into_iter();
         ended.for_each(|transaction| self.aborted.push(transaction));
         if self.aborted.is_full() {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use mainstem_storage::disk::{Disk, MemDisk};
-use mainstem_storage::{Log, OpenMode, Successor, ValidBatch, validate_produced};
+use mainstem_storage::{Log, LogConfig, OpenMode, Successor, ValidBatch, validate_produced};
 
 use super::{NOW_MS, batch, contents, open, small, sync};
 
@@ -111,4 +111,43 @@ fn the_flush_after_a_roll_shows_progress_after_each_file() {
     // On a disk that needs a second for each, they would together look like a hang.
     let steps = Vec::from_iter(marks.windows(2).map(|it| it[1] - it[0]));
     assert_eq!(steps, [1; 6]);
+}
+
+#[test]
+fn a_quiet_compacted_log_closes_one_segment_and_gets_one_pass() {
+    use mainstem_storage::{CompactionLimits, CompactionStep};
+    let config = LogConfig {
+        compact: true,
+        max_compaction_lag_ms: 1_000,
+        ..LogConfig::default()
+    };
+    let disk = Arc::new(MemDisk::new());
+    let (mut log, _) = open(disk, config.clone(), OpenMode::default()).unwrap();
+    assert_eq!(log.close_overdue_segment(NOW_MS + 5_000), Ok(false));
+    // The lag counts from the write, not from the old timestamp.
+    super::append(&mut log, batch(0, 2, 5), NOW_MS).unwrap();
+    for (age_ms, closes) in [(1_000, false), (1_001, true), (9_000, false)] {
+        assert_eq!(log.close_overdue_segment(NOW_MS + age_ms), Ok(closes));
+    }
+    sync(&mut log).unwrap();
+    let (now_ms, dirt) = (NOW_MS + 9_000, log.dirt(2, NOW_MS + 9_000));
+    assert!(dirt.is_due(&config));
+    let limits = CompactionLimits {
+        key_map_bytes: 4_096,
+        load_factor: 0.9,
+        read_bytes: 4_096,
+    };
+    let mut pass = log.begin_compaction(&dirt, limits, now_ms);
+    loop {
+        match pass.step().unwrap() {
+            CompactionStep::Worked(_) => {}
+            CompactionStep::Swap(copy) => {
+                copy.commit().unwrap();
+                log.replace(*copy).unwrap().remove().unwrap();
+            }
+            CompactionStep::Done(end) => break log.on_compacted(end),
+        }
+    }
+    log.note_tombstones(&pass);
+    assert!(!log.dirt(2, 2 * now_ms).is_due(&config));
 }

@@ -75,6 +75,25 @@ pub(crate) struct Pass {
 }
 
 impl Partition {
+    /// Closes the active segment after `max.compaction.lag.ms`, so that a topic without writes is compacted too. This blocks.
+    pub(crate) fn close_overdue_segment(self: &Arc<Self>, now_ms: i64) {
+        if !self.config.load().compact {
+            return;
+        }
+        let closed = self.with(|state| {
+            let is_online = state.local.log.failure().is_none() && state.local.follows();
+            Ok(is_online && state.local.log.close_overdue_segment(now_ms)?)
+        });
+        match closed {
+            Ok(true) => self.sync_soon(),
+            Ok(false) | Err(PartitionError::Deleted | PartitionError::Offline) => {}
+            Err(error) if error.lacks().is_some() => {} // the next round tries again
+            Err(error) => {
+                tracing::error!(topic = %self.topic, partition = self.index, %error, "can't close a segment for compaction");
+            }
+        }
+    }
+
     /// `None` if the log shouldn't be compacted now.
     pub(crate) fn compaction_need(&self, now_ms: i64) -> Option<Need> {
         if !self.config.load().compact {
@@ -207,6 +226,7 @@ impl Pass {
             Ok(CompactionStep::Done(compacted_to)) => {
                 let done = partition.with(|state| {
                     state.local.log.on_compacted(compacted_to);
+                    state.local.log.note_tombstones(&self.compaction);
                     Ok(None)
                 });
                 done.map_err(PassError::from)
