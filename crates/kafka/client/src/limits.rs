@@ -42,6 +42,8 @@ pub const SOURCE_DOUBT: Duration = Duration::from_millis(500);
 pub const SOURCE_DOUBT_GAP: Duration = Duration::from_secs(2);
 /// How long one broker's metadata may lag behind another's, for example after a topic was created.
 pub const METADATA_LAG: Duration = Duration::from_secs(2);
+/// How long a consumer waits for a cluster to repair a corrupt batch. Then it fails, because a single node never repairs it.
+pub const REPAIR_WAIT: Duration = Duration::from_secs(5);
 /// How long a deposed leader may go on answering as the leader. A batch that may be stored keeps its refused sequence for so long.
 pub const DEPOSED_LEADER_TIME: Duration = Duration::from_secs(10);
 /// How long a topic's metadata wins over a response with lower leader epochs. Epochs do go back if a cluster is restored.

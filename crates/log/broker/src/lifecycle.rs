@@ -265,6 +265,8 @@ fn start_coordinators(node: &Arc<Node>, control: &Core) {
     if let Some(peers) = node.deployment.peers() {
         crate::tasks::replicas::start(node, peers);
     }
+    let peers = node.deployment.peers();
+    crate::tasks::scrub::start(node, peers.map_or(&control.handle, |it| &it.runtime));
     node.groups.start();
     node.share_states.shards.start();
     node.transactions.start();

@@ -155,6 +155,16 @@ pub const COMMIT_WAITS_LOOK: usize = 1_024;
 pub const CORE_VALIDATION_BYTES: usize = 64 * 1024;
 /// If a smaller batch decompresses to more than this, a blocking thread takes over. A core needs about a millisecond for this size.
 pub const CORE_UNPACK_BYTES: usize = 1024 * 1024;
+/// The bounds on the bytes per second of a scrub, the background check of all logs. Within them, it reads just fast enough to end within its interval.
+pub const SCRUB_RATE_MIN: u64 = 4 << 20;
+pub const SCRUB_RATE_MAX: u64 = 64 << 20;
+/// A single node waits this long before its first scrub, because many run only briefly.
+pub const SCRUB_DELAY: Duration = Duration::from_secs(30);
+/// The pause after a single node has checked its suspects, and how often it looks whether known damage is gone.
+pub const SUSPECT_PAUSE: Duration = Duration::from_secs(1);
+pub const DAMAGE_RECHECK: Duration = Duration::from_secs(10);
+/// For at most this long, bytes that the node has written or checked are served without another check.
+pub const TRUST_MAX: Duration = Duration::from_secs(600);
 /// How often a search starts in a partition whose segments are replaced meanwhile.
 pub const SEARCHES_MAX: u32 = 8;
 /// Fetches that wait for the disk at the same time, on blocking threads.

@@ -24,7 +24,7 @@ use mainstem_protocol::Uuid;
 use mainstem_protocol::batch::{BatchBuilder, BatchHeader, BatchOptions, batches, records};
 use mainstem_protocol::messages::MetadataRecord;
 use mainstem_storage::disk::{Disk, write_small};
-use mainstem_storage::{Log, LogConfig, OpenMode, validate_internal};
+use mainstem_storage::{Log, LogConfig, OpenMode, ReadError, validate_internal};
 use raft::eraftpb::Entry;
 
 use crate::codec::{self, Vote};
@@ -315,7 +315,10 @@ impl QuorumStore {
         let mut entries = Vec::new();
         while next < end {
             let slice = self.log.read(next, end, SNAPSHOT_BYTES, true);
-            let slice = slice.map_err(failed(&self.dir))?;
+            let slice = slice.map_err(|error| match error {
+                ReadError::Corrupt { .. } => damaged(&self.dir, error),
+                _ => failed(&self.dir)(error),
+            })?;
             let missing = |index| damaged(&self.dir, format!("entry {index} is missing"));
             if slice.bytes.is_empty() {
                 return Err(missing(next));

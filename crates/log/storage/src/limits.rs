@@ -91,6 +91,12 @@ pub const TAIL_ENTRY_BYTES_MAX: usize = 1024 * 1024;
 pub const TAIL_REST_TICKS: u64 = 10;
 
 const _: () = assert!(UNPACK_BYTES_MIN < UNPACK_BYTES_MAX);
+/// Bytes that a fetch reads at a time to check them.
+pub const CHECK_BYTES: usize = 1 << 20;
+/// A read that may have to check more bytes than this belongs on a blocking thread.
+pub const QUICK_CHECK_BYTES_MAX: usize = 2 << 20;
+/// Ranges of checked bytes that are stored for a segment. Each consumer extends one.
+pub const TRUSTED_RANGES_MAX: usize = 16;
 /// Bytes that a scrub reads at a time.
 pub const SCRUB_BYTES: usize = 1 << 20;
 /// A replica keeps at most so many bytes of one cut, in so many files for each log, for so long.

@@ -1,5 +1,6 @@
 //! The results of reads, and reads for a caller that owns the log. See [`crate::span`] for reads without the log's lock.
 
+mod check;
 pub(crate) mod file_batches;
 pub(crate) mod read_committed;
 pub mod span;

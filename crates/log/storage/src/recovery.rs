@@ -50,7 +50,8 @@ use crate::segment::gap;
 use crate::segment::segments::Segments;
 use crate::segment::{Segment, paths, remove_files};
 use faults::{
-    MAGIC, damaged, has_sound_batch, is_misplaced, is_padding, unknown_format, whole_batch_magic,
+    MAGIC, damaged, has_sound_batch, is_misplaced, is_padding, lies_within, unknown_format,
+    whole_batch_magic,
 };
 
 /// What is known about a log before it is opened.
@@ -361,10 +362,10 @@ impl Recovery {
                     let batch = scan.batch(position, &header)?;
                     match header.check_crc(&batch) {
                         Err(what) => (position, what, false),
-                        Ok(()) if header.base_offset < end || header.last_offset_delta < 0 => {
+                        Ok(()) if !lies_within(&header, end..next.unwrap_or(i64::MAX)) => {
                             let length = header.last_offset_delta;
                             // The checksum doesn't cover the base offset, so the batch may be whole.
-                            let is_whole = header.base_offset < end;
+                            let is_whole = header.base_offset < end || length >= 0;
                             (position, BatchError::Length { length }, is_whole)
                         }
                         Ok(())

@@ -106,6 +106,7 @@ impl Segment {
     ) -> io::Result<Option<Self>> {
         let file = SegmentFile::open(disk, &dir.join(file_name(base_offset, "log")), false)?;
         let (size, modified_ms) = (file.length()?, file.modified_ms()?);
+        file.distrust(size);
         let index_path = dir.join(file_name(base_offset, "index"));
         let Some(offsets) = OffsetIndex::load(disk, &index_path)? else {
             return Ok(None);
@@ -154,6 +155,7 @@ impl Segment {
     ) -> io::Result<(Self, u64)> {
         let file = SegmentFile::open(disk, &dir.join(file_name(base_offset, "log")), false)?;
         let (length, modified_ms) = (file.length()?, file.modified_ms()?);
+        file.distrust(length);
         let segment = Self {
             base_offset,
             file,

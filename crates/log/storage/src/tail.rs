@@ -7,6 +7,7 @@ mod buffer;
 mod file;
 mod heat;
 mod places;
+mod trust;
 
 pub(crate) use file::SegmentFile;
 pub(crate) use heat::Heat;

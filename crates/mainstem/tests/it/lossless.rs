@@ -138,6 +138,24 @@ fn json_has_every_byte_of_keys_values_and_headers() {
 }
 
 #[test]
+fn consume_fails_at_a_batch_that_is_corrupt_on_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    for value in ["before", "1111"] {
+        has(&node.run_with(&["produce", "t"], value), 0, "1 record");
+    }
+    node.terminate();
+    let path = dir.path().join("t-0/00000000000000000000.log");
+    let mut bytes = std::fs::read(&path).unwrap();
+    let at = bytes.windows(4).rposition(|it| it == b"1111").unwrap();
+    bytes[at] = b'9';
+    std::fs::write(&path, bytes).unwrap();
+    let done = Node::start(dir.path()).run("consume t --until-end");
+    has(&done, 1, "corrupt on its disk");
+    assert_eq!(done.lines(), ["before"]);
+}
+
+#[test]
 fn lossy_output_warns_and_a_damaged_line_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path());

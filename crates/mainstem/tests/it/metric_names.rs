@@ -7,12 +7,11 @@ use crate::connect::{JSON, request, until};
 use crate::node::Node;
 
 /// Only members of a cluster have these. The broker's tests check them.
-const OF_MEMBERS: [&str; 14] = [
+const OF_MEMBERS: [&str; 13] = [
     "mainstem_cluster_ailing_nodes",
     "mainstem_cluster_moves",
     "mainstem_cluster_nodes",
     "mainstem_cluster_partitions",
-    "mainstem_damaged_replicas",
     "mainstem_follower_lag_records",
     "mainstem_mends_total",
     "mainstem_metadata_age_seconds",

@@ -19,7 +19,7 @@ use super::{ConsumerOptions, Place, ReadError};
 use crate::ClientError;
 use crate::connection::pauses::Pauses;
 use crate::error::RequestSubject;
-use crate::limits::CHUNKS_QUEUED;
+use crate::limits::{CHUNKS_QUEUED, REPAIR_WAIT};
 
 /// A partition to fetch, and from where.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -267,6 +267,7 @@ impl State {
     ) {
         let max_wait = match error.code() {
             Some(ErrorCode::UnknownTopicOrPartition) => self.metadata_lag,
+            Some(ErrorCode::CorruptMessage) => self.max_wait.min(REPAIR_WAIT),
             _ => self.max_wait,
         };
         let Some(partition) = self.current(want) else {
@@ -276,7 +277,15 @@ impl State {
         let since = *partition.failing_since.get_or_insert(now);
         if !error.is_retriable() || now - since >= max_wait {
             partition.failing_since = None;
-            partition.fail(ReadError::Request(error));
+            partition.fail(match error.code() {
+                Some(ErrorCode::CorruptMessage) => ReadError::Damaged {
+                    topic: want.place.0.clone(),
+                    partition: want.place.1,
+                    offset: want.offset,
+                    cause: BatchError::Withheld,
+                },
+                _ => ReadError::Request(error),
+            });
         }
     }
 

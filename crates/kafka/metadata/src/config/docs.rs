@@ -162,7 +162,7 @@ const OWN: &[PropertyDoc] = &[
         value_type: "LONG",
         default: Some("604800000"),
         dynamic: false,
-        text: "How often a node of a cluster reads all its logs, to repair corrupt bytes from other replicas: at each start, and then at this interval of at least a second. With 0, it repairs only the damage that a start or a read finds.",
+        text: "How often a node reads all its logs to find corrupt bytes, at 4 to 64 MiB/s: after each start, and then at this interval of at least a second. A cluster repairs them from other replicas. With 0, only a start or a read finds damage.",
         served: PropertySupport::Yes,
     },
     PropertyDoc {

@@ -43,7 +43,11 @@ impl BatchRejection {
             Self::Malformed(BatchError::Codec { .. }) => ErrorCode::UnsupportedCompressionType,
             Self::Malformed(BatchError::Magic { magic: 0 | 1 }) => ErrorCode::InvalidRecord,
             Self::Malformed(
-                BatchError::Length { .. } | BatchError::Magic { .. } | BatchError::Crc { .. },
+                BatchError::Length { .. }
+                | BatchError::Magic { .. }
+                | BatchError::Crc { .. }
+                | BatchError::Misplaced { .. }
+                | BatchError::Withheld,
             ) => ErrorCode::CorruptMessage,
             Self::Malformed(BatchError::TooLarge { .. }) => ErrorCode::MessageTooLarge,
             Self::Records(bad) if bad.has_timestamp => ErrorCode::InvalidTimestamp,

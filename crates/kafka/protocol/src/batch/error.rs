@@ -25,6 +25,12 @@ pub enum BatchError {
         /// The checksum of the data.
         computed: u32,
     },
+    /// The offsets of a stored batch don't fit between those of its neighbours. No checksum covers the base offset.
+    #[error("the batch at offset {base_offset} overlaps another one")]
+    Misplaced { base_offset: i64 },
+    /// The broker has found the batch corrupt, and has sent CORRUPT_MESSAGE in its place.
+    #[error("the broker has found it corrupt on its disk; the broker's log names the file")]
+    Withheld,
     #[error("unknown compression codec {bits}")]
     Codec {
         /// The codec bits of the attributes.

@@ -11,7 +11,6 @@ use super::replicas::Totals;
 use crate::deployment::peers::Peers;
 use crate::observe::metrics::Text;
 use crate::replica::partition::Partition;
-use crate::replica::partitions::Partitions;
 
 /// The cluster as this node sees it. This takes no partition's lock.
 #[rustfmt::skip]
@@ -84,14 +83,11 @@ pub(super) fn write_health(text: &mut Text, health: &Health<'_>) {
         ([("ailment", ailment.name())], [count])
     });
     text.families("gauge", [("mainstem_cluster_ailing_nodes", "Unhealthy nodes that are demoted, by cause.")], ailing.into_iter());
-    let reports = &health.partitions.reports;
-    text.single(("mainstem_damaged_replicas", "gauge", "Replicas on this node that can't be opened, or have corruption that isn't repaired."), reports.damaged().len() + reports.broken().len());
     text.single(("mainstem_mends_total", "counter", "Times that this node has repaired corrupt bytes from another replica."), health.repairs);
 }
 
 pub(super) struct Health<'a> {
     pub(super) state: HealthState,
     pub(super) image: &'a MetadataImage,
-    pub(super) partitions: &'a Partitions,
     pub(super) repairs: u64,
 }

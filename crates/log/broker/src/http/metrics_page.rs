@@ -172,12 +172,16 @@ impl MetricsPage {
         requests(&mut text, &self.metrics);
         disk(&mut text, &self.sync, &self.space);
         process(&mut text);
+        let reports = &self.partitions.reports;
+        let help =
+            "Replicas on this node that can't be opened, or have corruption that isn't repaired.";
+        let damaged = reports.damaged().len() + reports.broken().len();
+        text.single(("mainstem_damaged_replicas", "gauge", help), damaged);
         if let Some(peers) = self.deployment.peers() {
             cluster::write(&mut text, peers, &self.metadata.load());
             let health = cluster::Health {
                 state: self.vitals.state(),
                 image: &self.metadata.load(),
-                partitions: &self.partitions,
                 repairs: self.sync.repairs.load(Ordering::Relaxed),
             };
             cluster::write_health(&mut text, &health);

@@ -82,6 +82,8 @@ pub(crate) struct SyncQueue {
     pub(crate) holds: AtomicU64,
     /// True if a partition may have a segment that is suspected of damage.
     pub(crate) has_suspects: AtomicBool,
+    /// Notified of each new suspect, so that an idle single node needn't poll.
+    pub(crate) suspected: tokio::sync::Notify,
     /// How often damage was repaired in place.
     pub(crate) repairs: AtomicU64,
 }
@@ -104,6 +106,7 @@ impl SyncQueue {
             has_failure: AtomicBool::new(false),
             holds: AtomicU64::new(0),
             has_suspects: AtomicBool::new(false),
+            suspected: tokio::sync::Notify::new(),
             repairs: AtomicU64::new(0),
         }
     }

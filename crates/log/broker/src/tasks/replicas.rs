@@ -33,9 +33,6 @@ pub(crate) fn start(node: &Arc<Node>, peers: &Arc<Peers>) {
     runtime.spawn(erased(compacted::follow(node.clone(), peers.clone())));
     runtime.spawn(erased(repair::check_suspects(node.clone(), peers.clone())));
     runtime.spawn(erased(repair::clean_up(node.clone())));
-    if let Some(every) = node.config.properties.scrub_interval() {
-        runtime.spawn(erased(repair::scrub_periodically(node.clone(), every)));
-    }
 }
 
 /// The other nodes with a replica of a partition. Those in sync come first.

@@ -24,6 +24,7 @@ mod configuration;
 mod configurations;
 mod contracts;
 mod controller;
+mod corruption;
 mod data_dir;
 mod descriptors;
 mod edge_cases;

@@ -52,6 +52,19 @@ impl<'a> HeaderScan<'a> {
         }
     }
 
+    /// A scan whose first bytes were read already. It reads only single headers after them.
+    pub(crate) fn with_buffer(
+        file: &'a dyn DiskFile,
+        position: u64,
+        end: u64,
+        buffer: Bytes,
+    ) -> Self {
+        Self {
+            buffer,
+            ..Self::with_window(file, position, end, HEADER_BYTES)
+        }
+    }
+
     /// The next whole batch.
     pub(crate) fn next(&mut self) -> io::Result<Found> {
         match self.next_header()? {

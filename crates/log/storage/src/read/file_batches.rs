@@ -6,11 +6,12 @@ use std::io;
 use std::ops::Range;
 use std::os::fd::AsFd;
 
-use mainstem_protocol::batch::BatchHeader;
+use mainstem_protocol::batch::{BatchHeader, HEADER_BYTES};
 
 use crate::batch::scan::{Found, to_u64, to_usize};
 use crate::disk::{DiskFile, SystemFile};
-use crate::limits::{SEND_BATCHES_SCANNED, SEND_BYTES_MIN, TAIL_ENTRY_BYTES_MAX};
+use crate::limits::{CHECK_BYTES, SEND_BATCHES_SCANNED, SEND_BYTES_MIN, TAIL_ENTRY_BYTES_MAX};
+use crate::read::check::BatchRun;
 use crate::read::span::BatchSpan;
 use crate::read::{LogSlice, ReadError};
 
@@ -143,11 +144,21 @@ impl BatchSpan {
         };
         let end = self.find_end(position, &first_header);
         let (length, next_offset) = end.map_err(|error| self.view.disk_error(&error))?;
-        Ok((length >= SEND_BYTES_MIN).then_some(StoredBatches {
-            file,
+        if length < SEND_BYTES_MIN {
+            return Ok(None);
+        }
+        let window = CHECK_BYTES.min(length) + HEADER_BYTES;
+        let run = BatchRun {
             position,
             length,
             next_offset,
+        };
+        let sound = self.sound_part(run, || self.scan_from(position, window))?;
+        Ok(Some(StoredBatches {
+            file,
+            position,
+            length: sound.length,
+            next_offset: sound.next_offset,
             first_header,
         }))
     }

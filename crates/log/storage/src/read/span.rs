@@ -16,10 +16,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mainstem_protocol::batch::{BatchError, BatchHeader, HEADER_BYTES};
 
-use crate::batch::scan::{Found, HeaderScan, read_exact, to_usize};
+use crate::batch::scan::{Found, HeaderScan, read_exact, to_u64, to_usize};
 use crate::disk::DiskFile;
-use crate::limits::SCAN_BYTES;
+use crate::limits::{QUICK_CHECK_BYTES_MAX, SCAN_BYTES};
 use crate::log::{Log, LogError};
+use crate::read::check::BatchRun;
 use crate::read::{InSegment, LogSlice, ReadError};
 use crate::segment::Segment;
 use crate::segment::start_position::{NearEnd, StartPosition};
@@ -47,6 +48,11 @@ impl SegmentView {
 
     pub(crate) fn disk_error(&self, error: &io::Error) -> ReadError {
         ReadError::new(&self.dir, self.base_offset, error)
+    }
+
+    /// Makes readers check the segment again.
+    pub(crate) fn distrust(&self) {
+        self.file.distrust(self.size);
     }
 
     fn read_at(&self, position: u64, length: usize) -> Result<Bytes, ReadError> {
@@ -78,6 +84,8 @@ pub struct BatchSpan {
     pub(crate) limit: i64,
     pub(crate) max_bytes: usize,
     min_one_batch: bool,
+    /// The offset after the segment.
+    pub(crate) end: i64,
     next_segment: Option<i64>,
 }
 
@@ -141,6 +149,7 @@ impl Log {
             limit,
             max_bytes,
             min_one_batch,
+            end,
             next_segment: (end < log_end).then_some(end),
         }))
     }
@@ -151,6 +160,13 @@ impl Log {
             dir: self.dir.clone(),
             base_offset: segment.base_offset(),
             size: segment.size(),
+        }
+    }
+
+    /// Makes readers check all batches again. Call it now and then, because bytes that have left the page cache come back from the disk.
+    pub fn distrust(&self) {
+        for (segment, _) in self.segments.iter() {
+            segment.tailed().distrust(segment.size());
         }
     }
 
@@ -223,8 +239,20 @@ impl BatchSpan {
             length += header.size_in_bytes();
             next_offset = header.next_offset();
         }
-        bytes.truncate(length);
-        Ok(Some(LogSlice { bytes, next_offset }))
+        let (file, size) = (&*self.view.file, self.view.size);
+        let sound = self.sound_part(
+            BatchRun {
+                position,
+                length,
+                next_offset,
+            },
+            || HeaderScan::with_buffer(file, position, size, bytes.clone()),
+        )?;
+        bytes.truncate(sound.length);
+        Ok(Some(LogSlice {
+            bytes,
+            next_offset: sound.next_offset,
+        }))
     }
 
     /// The headers of the batch that holds the requested offset, and of those that [`Self::read`] would return after it.
@@ -245,17 +273,24 @@ impl BatchSpan {
         Ok(Some(headers))
     }
 
-    /// Whether reading probably doesn't wait for the disk.
-    pub fn is_cached(&self) -> bool {
-        if !self.start.is_cached() {
-            return false;
-        }
-        let Ok(start) = self.start() else {
-            return true; // reading reports the error
+    /// Whether reading probably doesn't wait for the disk, and has few bytes to check.
+    ///
+    /// After a miss in the page cache, the segment is checked again. The system reads ahead, so later reads also get bytes from the disk.
+    pub fn is_quick(&self) -> bool {
+        let start = match self.start.is_cached().then(|| self.start()) {
+            Some(Err(_)) => return true, // reading reports the error
+            start => start.and_then(Result::ok),
         };
-        let left = to_usize(self.view.size.saturating_sub(start));
-        let length = left.min(self.max_bytes.saturating_add(self.slack));
-        self.view.file.is_cached(start, length)
+        if let Some(start) = start {
+            let left = to_usize(self.view.size.saturating_sub(start));
+            let length = left.min(self.max_bytes.saturating_add(self.slack));
+            if self.view.file.is_cached(start, length) {
+                let bytes = start..start + to_u64(length);
+                return length <= QUICK_CHECK_BYTES_MAX || self.view.file.trusts(&bytes);
+            }
+        }
+        self.view.distrust();
+        false
     }
 
     /// Reads about as much at a time as lies between two index entries.
@@ -263,7 +298,7 @@ impl BatchSpan {
         self.scan_from(start, self.slack.min(SCAN_BYTES))
     }
 
-    fn scan_from(&self, start: u64, window: usize) -> HeaderScan<'_> {
+    pub(crate) fn scan_from(&self, start: u64, window: usize) -> HeaderScan<'_> {
         HeaderScan::with_window(&*self.view.file, start, self.view.size, window)
     }
 
@@ -272,12 +307,31 @@ impl BatchSpan {
         &self,
         scan: &mut HeaderScan<'_>,
     ) -> Result<Option<(u64, BatchHeader)>, ReadError> {
-        while let Some((position, header)) = self.view.batch(scan.next_header())? {
-            if header.last_offset() >= self.from {
-                return Ok(Some((position, header)));
+        let (mut skipped, mut next_offset) = (None, self.view.base_offset);
+        let found = loop {
+            match self.view.batch(scan.next_header())? {
+                Some((position, header)) if header.last_offset() < self.from => {
+                    skipped = Some((position, header, next_offset));
+                    next_offset = header.next_offset();
+                }
+                found => break found,
             }
+        };
+        // Compaction leaves gaps, but so does a corrupt header. The reader would then skip records without an error.
+        if found.is_none_or(|(_, header)| header.base_offset > self.from)
+            && let Some((position, header, lowest)) = skipped
+        {
+            // A reader may go on right after a batch whose end is cut off.
+            let is_cut_off = position + to_u64(header.size_in_bytes()) > self.view.size;
+            if !(is_cut_off && next_offset == self.from && header.last_offset_delta >= 0) {
+                self.check_content(scan, position..self.view.size, &header)?;
+            }
+            self.check_place(position, &header, lowest..self.end)?;
         }
-        Ok(None)
+        if let Some((position, header)) = &found {
+            self.check_place(*position, header, self.view.base_offset..self.end)?;
+        }
+        Ok(found)
     }
 
     /// Whether a batch can be returned after batches of `length` bytes that end before `next_offset`: it must be below the limit and

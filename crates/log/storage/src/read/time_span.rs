@@ -226,6 +226,7 @@ impl SegmentView {
                 .saturating_mul(UNPACK_FACTOR)
                 .clamp(UNPACK_BYTES_MIN, UNPACK_BYTES_MAX);
             let corrupt = |what| self.corrupt(position, what);
+            header.check_crc(&batch).map_err(corrupt)?;
             let unpacked = records(&header, &batch, limit).map_err(corrupt)?;
             for record in unpacked.iter() {
                 let record = record.map_err(corrupt)?;

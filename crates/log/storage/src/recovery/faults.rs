@@ -17,6 +17,12 @@ const FRAME_BYTES: u64 = 12;
 /// Every format has its magic at this byte.
 const MAGIC_AT: usize = 16;
 
+/// True if the batch has some of these offsets, and no others.
+pub(super) fn lies_within(header: &BatchHeader, offsets: Range<i64>) -> bool {
+    let is_inside = offsets.start <= header.base_offset && header.next_offset() <= offsets.end;
+    is_inside && header.last_offset_delta >= 0
+}
+
 /// No checksum covers the offset and the leader epoch of a batch. This finds those that contradict the batches around them.
 ///
 /// `last` has the next offset and the epoch of the batch before.

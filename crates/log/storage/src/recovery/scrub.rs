@@ -94,6 +94,11 @@ impl Log {
 }
 
 impl Scrub {
+    /// The first offset of the segment.
+    pub fn base_offset(&self) -> i64 {
+        self.view.base_offset
+    }
+
     /// The offset after the segment.
     pub fn end(&self) -> i64 {
         self.end
@@ -123,6 +128,7 @@ impl Scrub {
                 Err(error) if is_unreadable(&error) => error.to_string(),
                 Err(error) => return Err(view.disk_error(&error)),
             };
+            view.distrust();
             let (dir, position) = (view.dir.display(), self.next.position);
             return Ok(Scrubbed::Damaged(Corruption {
                 offset: self.next.offset,

@@ -7,6 +7,7 @@
 //! - Only a sync begins a tail. An append holds `writing` only if it ends one.
 
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
@@ -14,6 +15,7 @@ use mainstem_stdx::lock;
 
 use super::buffer::Buffer;
 use super::places::Applicant;
+use super::trust::Trust;
 use crate::batch::scan::{read_exact, to_u64, to_usize};
 use crate::disk::{DirectFile, Disk, DiskFile, PAGE_BYTES, SystemFile};
 use crate::limits::TAIL_WRITE_BLOCKS;
@@ -25,6 +27,7 @@ pub(crate) struct SegmentFile {
     writing: Mutex<()>,
     /// Never held during a direct write.
     state: Mutex<State>,
+    trust: Mutex<Trust>,
 }
 
 #[derive(Debug, Default)]
@@ -53,7 +56,23 @@ impl SegmentFile {
             file: disk.open(path, create)?,
             writing: Mutex::new(()),
             state: Mutex::default(),
+            trust: Mutex::default(),
         }))
+    }
+
+    /// True if this process has written or checked these bytes since [`Self::distrust`].
+    pub(crate) fn trusts(&self, bytes: &Range<u64>) -> bool {
+        lock(&self.trust).covers(bytes)
+    }
+
+    /// Records that these bytes were checked.
+    pub(crate) fn trust(&self, bytes: Range<u64>) {
+        lock(&self.trust).add(bytes);
+    }
+
+    /// Makes the next reader check the bytes before the position `end`.
+    pub(crate) fn distrust(&self, end: u64) {
+        lock(&self.trust).clear(end);
     }
 
     /// Makes the next sync begin a tail, or end it.

@@ -1,10 +1,11 @@
 //! Corrupt bytes: a scrub finds and repairs them, and a recovery keeps what it cuts.
 
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use mainstem_storage::disk::{MemDisk, read_small};
+use mainstem_storage::disk::{BudgetDisk, MemDisk, read_small};
 use mainstem_storage::limits::{CUT_FILES_MAX, CUT_RETENTION_MS};
-use mainstem_storage::{Scrubbed, expire_cuts};
+use mainstem_storage::{FoundBatches, ReadError, Scrubbed, expire_cuts};
 
 use super::*;
 
@@ -85,6 +86,117 @@ fn any_damage_is_mended_from_a_replica_with_other_segments() {
             assert!(first_file(&disk).1 == sound, "byte {at}");
         }
     }
+}
+
+/// Reads batch by batch, or all at once. Returns the bytes before the first error, and whether there was one.
+fn read_until_error(log: &Log, max_bytes: usize) -> (Vec<u8>, bool) {
+    let (mut next, mut bytes) = (0, Vec::new());
+    while next < log.log_end() {
+        match log.read(next, log.log_end(), max_bytes, true) {
+            Ok(slice) => {
+                assert!(slice.next_offset > next, "the reader hangs at {next}");
+                bytes.extend(slice.bytes);
+                next = slice.next_offset;
+            }
+            Err(error) => return (bytes, matches!(error, ReadError::Corrupt { .. })),
+        }
+    }
+    (bytes, false)
+}
+
+#[test]
+fn a_reader_gets_only_sound_batches_and_then_an_error() {
+    let disk = MemDisk::new();
+    let log = filled(&disk, small(), &[2; 9]);
+    let (whole, size) = (bytes_of(&log, 0), contents(&log)[0].1.len());
+    let (path, sound) = first_file(&disk);
+    // Only the scrub checks the leader epoch.
+    for at in (0..sound.len()).filter(|at| !(12..16).contains(&(at % size))) {
+        for (bit, max_bytes) in [1, 2, 4, 0x80]
+            .into_iter()
+            .flat_map(|it| [(it, 1), (it, 1 << 20)])
+        {
+            overwrite(&disk, &path, at, &[sound[at] ^ bit]);
+            let (read, has_failed) = read_until_error(&log, max_bytes);
+            assert!(
+                has_failed && whole.starts_with(&read),
+                "byte {at}, bit {bit}"
+            );
+            // A wrong base offset may also hold back the batch before it.
+            let least = (at / size).saturating_sub(usize::from(at % size < 8));
+            assert!(
+                (least..=at / size).contains(&(read.len() / size)),
+                "byte {at}"
+            );
+        }
+        overwrite(&disk, &path, at, &sound[at..=at]);
+    }
+}
+
+#[test]
+fn large_reads_check_what_this_process_has_neither_written_nor_checked() {
+    let dir = tempfile::tempdir().unwrap();
+    let open = |clean| {
+        let (disk, mode) = (
+            Arc::new(BudgetDisk::new(100)),
+            OpenMode {
+                clean,
+                ..OpenMode::default()
+            },
+        );
+        Log::open(disk, dir.path().into(), LogConfig::default(), mode, NOW_MS)
+            .unwrap()
+            .0
+    };
+    let mut log = open(false);
+    for _ in 0..30 {
+        append(&mut log, batch(0, 2_000, NOW_MS), NOW_MS).unwrap();
+    }
+    let size = log.size_bytes() / 30;
+    let path = dir.path().join("00000000000000000000.log");
+    let flip = || {
+        let file = std::fs::File::options()
+            .read(true)
+            .write(true)
+            .open(&path)
+            .unwrap();
+        let mut byte = [0];
+        file.read_exact_at(&mut byte, 20 * size + 500).unwrap();
+        file.write_all_at(&[byte[0] ^ 1], 20 * size + 500).unwrap();
+    };
+    // The number of batches that a fetch from this one on sends from the file.
+    let sent = |log: &Log, nth: i64| {
+        let span = log
+            .find(nth * 2_000, log.log_end(), 1 << 30, true)
+            .unwrap()
+            .unwrap();
+        match span.find_or_read() {
+            Ok(Some(FoundBatches::Stored(batches))) => Some(batches.len() as u64 / size),
+            Err(ReadError::Corrupt { .. }) => None,
+            other => panic!("{other:?}"),
+        }
+    };
+    // The flipped bit shows whether a fetch has read the bytes.
+    flip();
+    assert_eq!(sent(&log, 0), Some(30));
+    log.distrust();
+    assert_eq!(
+        [0, 20, 21].map(|nth| sent(&log, nth)),
+        [Some(20), None, Some(9)]
+    );
+    log.close().unwrap();
+    let log = open(true);
+    assert_eq!(
+        [0, 20, 21].map(|nth| sent(&log, nth)),
+        [Some(20), None, Some(9)]
+    );
+    flip();
+    assert_eq!(sent(&log, 0), Some(30));
+    flip();
+    assert_eq!(sent(&log, 5), Some(25));
+    let mut scrub = log.scrub(0).unwrap();
+    while scrub.step().unwrap() == Scrubbed::Sound {}
+    assert_eq!(sent(&log, 5), Some(15));
 }
 
 #[test]

@@ -80,7 +80,7 @@ pub enum MetadataLogError {
     /// A record cannot be written.
     #[error("metadata record: {0}")]
     Encode(#[from] EncodeError),
-    #[error(transparent)]
+    #[error("metadata log: {0}")]
     Read(#[from] ReadError),
     #[error(transparent)]
     Append(#[from] AppendError),

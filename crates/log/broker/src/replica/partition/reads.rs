@@ -94,7 +94,7 @@ impl Partition {
         let (isolation, from, ..) = wanted;
         let swaps = self.swaps.load(Ordering::Acquire);
         let read = |span: &BatchSpan| match waits {
-            ForDisk::Never if !span.is_cached() => Ok(Some(None)),
+            ForDisk::Never if !span.is_quick() => Ok(Some(None)),
             _ => Ok(span.find_or_read()?.map(Some)),
         };
         let (found, offsets) = self.search(wanted, read)?;

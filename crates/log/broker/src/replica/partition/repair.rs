@@ -1,4 +1,4 @@
-//! A partition's side of finding and repairing corruption. `crate::tasks::replicas::repair` drives it.
+//! A partition's side of finding and repairing corruption. `crate::tasks::scrub` and `crate::tasks::replicas::repair` drive it.
 
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
@@ -21,6 +21,12 @@ impl Partition {
             suspects.insert(offset);
         }
         self.queue.has_suspects.store(true, Ordering::Release);
+        self.queue.suspected.notify_one();
+    }
+
+    /// See [`mainstem_storage::Log::distrust`].
+    pub(crate) fn distrust(&self) {
+        self.lock().local.log.distrust();
     }
 
     /// The same after a failed read, if the disk may be the cause.

@@ -47,7 +47,7 @@ impl Leadership {
         waits: ForDisk,
     ) -> Result<Option<(Bytes, Offsets)>, PartitionError> {
         self.read_checked(wanted, |span| match waits {
-            ForDisk::Never if !span.is_cached() => Ok(Some(None)),
+            ForDisk::Never if !span.is_quick() => Ok(Some(None)),
             _ => Ok(span.read()?.map(|slice| Some(slice.bytes))),
         })
     }

@@ -39,9 +39,6 @@ pub(super) const LOAN_IDLE_MAX: Duration = Duration::from_secs(5);
 /// How often the repair task looks for logs that are suspected of corruption. The pause between two checks of one log doubles up to [`REPAIR_RETRY_MAX`].
 pub(super) const SUSPECT_POLL: Duration = Duration::from_millis(500);
 pub(super) const REPAIR_RETRY_MAX: Duration = Duration::from_secs(60);
-/// The bounds on the bytes per second of a scrub, the background check of all logs. Within them, it reads just fast enough to end within its interval.
-pub(super) const SCRUB_RATE_MIN: u64 = 4 << 20;
-pub(super) const SCRUB_RATE_MAX: u64 = 64 << 20;
 /// How often the node removes the folders of corrupt logs that it no longer needs.
 pub(super) const CLEANUP_INTERVAL: Duration = Duration::from_secs(5);
 /// Once in this many rounds of [`CLEANUP_INTERVAL`], it also removes old `*.cut` files, which hold the records that a truncation has removed.

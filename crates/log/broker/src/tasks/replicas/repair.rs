@@ -1,6 +1,6 @@
-//! Finds damage in this node's logs, and repairs it with the bytes of other replicas.
+//! Repairs damage in this node's logs with the bytes of other replicas.
 //!
-//! A slow patrol reads every log. It, a start and a failed read only name suspects. One task then checks and repairs them, at full speed.
+//! The [scrub](crate::tasks::scrub), a start and a failed read only name suspects. One task then checks and repairs them, at full speed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,19 +11,16 @@ use mainstem_metadata::PartitionState;
 use mainstem_metadata::control::min_isr;
 use mainstem_protocol::Str;
 use mainstem_protocol::batch::batches;
-use mainstem_storage::{Corruption, Scrub, Scrubbed};
-use tokio::time::{Instant, sleep, sleep_until};
+use mainstem_storage::{Corruption, Scrub};
+use tokio::time::{Instant, sleep};
 
-use super::limits::{
-    CLEANUP_INTERVAL, CLEANUPS_PER_EXPIRY, REPAIR_RETRY_MAX, SCRUB_RATE_MAX, SCRUB_RATE_MIN,
-    SUSPECT_POLL,
-};
+use super::limits::{CLEANUP_INTERVAL, CLEANUPS_PER_EXPIRY, REPAIR_RETRY_MAX, SUSPECT_POLL};
 use crate::deployment::peers::Peers;
 use crate::deployment::peers::asks::Ask;
 use crate::node::Node;
 use crate::replica::partition::{Partition, PartitionError, PartitionId};
-use crate::runtime::clock::random_bytes;
 use crate::runtime::tasks::spawn_blocking;
+use crate::tasks::scrub::check;
 
 /// Why a suspect segment isn't known to be sound.
 #[derive(Debug, thiserror::Error)]
@@ -36,53 +33,6 @@ enum RepairError {
     NoCopy(Corruption),
     #[error("{0}")]
     NeedsNewCopy(String),
-}
-
-/// Reads all logs, again and again. It begins at a random one, so that frequent restarts starve none.
-pub(super) async fn scrub_periodically(node: Arc<Node>, every: Duration) {
-    loop {
-        let (began, mut all) = (Instant::now(), node.partitions.all());
-        let first = u128::from_be_bytes(random_bytes()) as usize % all.len().max(1);
-        all.rotate_left(first);
-        let bytes: u64 = all.iter().map(|it| it.size_bytes()).sum();
-        let rate = (bytes / every.as_secs().max(1)).clamp(SCRUB_RATE_MIN, SCRUB_RATE_MAX);
-        for partition in all {
-            let (mut offset, end) = (0, partition.offsets().map_or(0, |it| it.log_end));
-            while let Some(scrub) = partition.scrub(offset).filter(|_| offset < end) {
-                let next = scrub.end();
-                if let Some((_, Some(damage))) = check(&partition, scrub, Some(rate)).await {
-                    partition.suspect(damage.offset);
-                }
-                offset = next;
-            }
-        }
-        sleep_until(began + every).await;
-    }
-}
-
-/// Goes on with a pass until its end or its first damage. `rate` is in bytes per second. `None` if it was interrupted.
-async fn check(
-    partition: &Arc<Partition>,
-    mut scrub: Scrub,
-    rate: Option<u64>,
-) -> Option<(Scrub, Option<Corruption>)> {
-    loop {
-        let (partition, before) = (partition.clone(), scrub.position());
-        let step = spawn_blocking(move || (partition.scrub_step(&mut scrub), scrub));
-        let (scrubbed, returned) = step.await.ok()?;
-        scrub = returned;
-        if let Some(rate) = rate {
-            sleep(Duration::from_millis(
-                (scrub.position() - before) * 1_000 / rate,
-            ))
-            .await;
-        }
-        match scrubbed.ok()? {
-            Scrubbed::Sound => {}
-            Scrubbed::Done => return Some((scrub, None)),
-            Scrubbed::Damaged(damage) => return Some((scrub, Some(damage))),
-        }
-    }
 }
 
 pub(super) async fn check_suspects(node: Arc<Node>, peers: Arc<Peers>) {
