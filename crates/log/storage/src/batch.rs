@@ -3,5 +3,6 @@
 pub(crate) mod mark;
 pub(crate) mod marker;
 pub(crate) mod scan;
+pub(crate) mod timestamps;
 pub(crate) mod validate;
 pub(crate) mod verification;

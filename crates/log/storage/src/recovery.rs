@@ -38,6 +38,7 @@ use crate::LogConfig;
 use crate::batch::mark::Mark;
 use crate::batch::marker::is_marker;
 use crate::batch::scan::{Found, HeaderScan};
+use crate::batch::timestamps::max_timestamp;
 use crate::disk::Disk;
 use crate::disk::unsynced::Unsynced;
 use crate::log::Log;
@@ -349,7 +350,7 @@ impl Recovery {
     /// Reads a segment batch by batch and rebuilds its indexes. Truncates it at the first bad batch. Returns the next offset
     /// after the last good batch, and what was cut.
     fn scan_segment(&mut self, base: i64, next: Option<i64>) -> io::Result<Scanned> {
-        let mode = self.mode;
+        let (mode, interval) = (self.mode, self.index_interval_bytes);
         self.scanned.insert(base, false);
         let (mut segment, length) = Segment::open_bare(&*self.disk, &self.dir, base, self.now_ms)?;
         let (file, mut end, mut last) = (segment.file(), base, (base, -1));
@@ -380,7 +381,7 @@ impl Recovery {
                             self.epochs.follow(&header);
                             *self.scanned.entry(base).or_default() |= is_marker(&header);
                             segment.make_room()?;
-                            segment.note(&header, self.index_interval_bytes);
+                            segment.note(&header, max_timestamp(&header, || Ok(batch))?, interval);
                             end = header.next_offset();
                             continue;
                         }

@@ -16,16 +16,19 @@ pub(crate) mod segments;
 pub(crate) mod start_position;
 pub(crate) mod successor;
 pub(crate) mod time_index;
+pub(crate) mod time_repair;
 
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use mainstem_protocol::batch::{BatchHeader, HEADER_BYTES};
 
 use crate::LogConfig;
 use crate::batch::scan::{Found, HeaderScan, to_u64};
+use crate::batch::timestamps::{lacks_max_timestamp, max_timestamp};
 use crate::disk::{Disk, DiskFile, remove_if_there};
 use crate::limits::{RECENT_BATCHES, SEGMENT_BYTES_MAX};
 use crate::segment::index::Entry;
@@ -49,6 +52,8 @@ pub(crate) struct Segment {
     max_timestamp_offset: i64,
     /// Highest timestamp of the first batch. `segment.ms` counts from it.
     first_timestamp: Option<i64>,
+    /// True if the header of the first batch lacks it.
+    lacks_first_timestamp: bool,
     created_ms: i64,
     /// Time of the first write, if this process did it.
     first_write_ms: Option<i64>,
@@ -89,6 +94,7 @@ impl Segment {
             max_timestamp: -1,
             max_timestamp_offset: -1,
             first_timestamp: None,
+            lacks_first_timestamp: false,
             created_ms: now_ms,
             first_write_ms: None,
             modified_ms: now_ms,
@@ -119,10 +125,11 @@ impl Segment {
         let Some(times) = TimeIndex::load(disk, &time_path)? else {
             return Ok(None);
         };
-        let first_timestamp = match HeaderScan::with_window(&*file, 0, size, HEADER_BYTES).next()? {
-            Found::Batch(_, header) => Some(header.max_timestamp),
+        let first = match HeaderScan::with_window(&*file, 0, size, HEADER_BYTES).next()? {
+            Found::Batch(_, header) => Some(header),
             _ => None,
         };
+        let first_timestamp = first.map(|header| header.max_timestamp);
         let (max_timestamp, relative) = match (times.last(), first_timestamp) {
             (Some(last), _) => (last.timestamp, last.offset),
             // The time index is empty if no batch has a timestamp. Otherwise its entries were lost.
@@ -138,6 +145,7 @@ impl Segment {
             max_timestamp,
             max_timestamp_offset: base_offset + i64::from(relative),
             first_timestamp,
+            lacks_first_timestamp: first.as_ref().is_some_and(lacks_max_timestamp),
             created_ms: now_ms,
             first_write_ms: None,
             modified_ms,
@@ -165,6 +173,7 @@ impl Segment {
             max_timestamp: -1,
             max_timestamp_offset: -1,
             first_timestamp: None,
+            lacks_first_timestamp: false,
             created_ms: now_ms,
             first_write_ms: None,
             modified_ms,
@@ -288,12 +297,13 @@ impl Segment {
         now_ms: i64,
     ) -> io::Result<bool> {
         self.make_room()?;
+        let highest = max_timestamp(header, || Ok([head, tail].concat().into()))?;
         let ends_tail = self.file.append(self.size, head, tail)?;
         self.modified_ms = now_ms;
         if self.size == 0 {
             self.first_write_ms = Some(now_ms);
         }
-        self.note(header, interval);
+        self.note(header, highest, interval);
         Ok(ends_tail)
     }
 
@@ -305,9 +315,12 @@ impl Segment {
         interval: u64,
     ) -> io::Result<()> {
         self.file.write_at(self.size, bytes, &[])?;
+        let mut rest = bytes;
         for header in headers {
+            let batch = rest.split_off(..header.size_in_bytes()).unwrap_or_default();
+            let highest = max_timestamp(header, || Ok(Bytes::copy_from_slice(batch)))?;
             self.make_room()?;
-            self.note(header, interval);
+            self.note(header, highest, interval);
         }
         Ok(())
     }
@@ -318,11 +331,11 @@ impl Segment {
         self.times.make_room()
     }
 
-    /// Adds the batch at position `size` to the indexes and bounds, and advances `size`.
-    pub(crate) fn note(&mut self, header: &BatchHeader, index_interval_bytes: u64) {
+    /// Adds the batch at position `size` to the indexes and bounds, and advances `size`. `highest` is its [`max_timestamp`].
+    pub(crate) fn note(&mut self, header: &BatchHeader, highest: i64, index_interval_bytes: u64) {
         // A bare header still has the timestamp of records that compaction removed.
-        if header.max_timestamp > self.max_timestamp && header.record_count > 0 {
-            self.max_timestamp = header.max_timestamp;
+        if highest > self.max_timestamp && header.record_count > 0 {
+            self.max_timestamp = highest;
             self.max_timestamp_offset = header.last_offset();
         }
         if self.bytes_since_entry > index_interval_bytes {
@@ -335,6 +348,7 @@ impl Segment {
         }
         if self.first_timestamp.is_none() {
             self.first_timestamp = Some(header.max_timestamp);
+            self.lacks_first_timestamp = lacks_max_timestamp(header);
         }
         if self.recent.len() == RECENT_BATCHES {
             self.recent.pop_front();
@@ -355,6 +369,8 @@ impl Segment {
     pub(crate) fn newest_ms(&self) -> i64 {
         match self.max_timestamp {
             -1 => self.modified_ms,
+            // Before the repair of its time index, the last write may have counted. A repair must not make records expire.
+            timestamp if self.lacks_first_timestamp => timestamp.max(self.modified_ms),
             timestamp => timestamp,
         }
     }

@@ -136,7 +136,7 @@ pub fn is_validation_costly(bytes: &[u8], config: &LogConfig) -> bool {
         || matches!(config.compression, CompressionPolicy::Codec(other) if other != codec)
 }
 
-fn unpack_limit(batch: &[u8]) -> usize {
+pub(crate) fn unpack_limit(batch: &[u8]) -> usize {
     let limit = batch.len().saturating_mul(UNPACK_FACTOR);
     limit.clamp(UNPACK_BYTES_MIN, UNPACK_BYTES_MAX)
 }

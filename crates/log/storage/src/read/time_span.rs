@@ -5,7 +5,8 @@ use std::io;
 use mainstem_protocol::batch::{BatchHeader, RecordRef, records};
 
 use crate::batch::scan::HeaderScan;
-use crate::limits::{UNPACK_BYTES_MAX, UNPACK_BYTES_MIN, UNPACK_FACTOR};
+use crate::batch::timestamps::{lacks_max_timestamp, max_timestamp};
+use crate::batch::validate::unpack_limit;
 use crate::log::Log;
 use crate::read::span::SegmentView;
 use crate::read::{InSegment, ReadError, TimestampedOffset};
@@ -21,6 +22,11 @@ fn check(keep_searching: KeepSearching<'_>) -> Result<(), ReadError> {
         true => Ok(()),
         false => Err(ReadError::Abandoned),
     }
+}
+
+/// Whether the batch may have a record at or after `timestamp`.
+fn may_reach(header: &BatchHeader, timestamp: i64) -> bool {
+    header.max_timestamp >= timestamp || lacks_max_timestamp(header)
 }
 
 /// The segment that may have the first record at or after a timestamp.
@@ -127,9 +133,7 @@ impl TimeSpan {
     ) -> Result<Option<TimestampedOffset>, ReadError> {
         self.view.find_record(
             (self.view.position(&self.start)?, keep_searching),
-            |header| {
-                header.max_timestamp >= self.timestamp && header.last_offset() >= self.log_start
-            },
+            |header| may_reach(header, self.timestamp) && header.last_offset() >= self.log_start,
             |record| record.timestamp >= self.timestamp && record.offset >= self.log_start,
         )
     }
@@ -183,9 +187,11 @@ impl MaxTimestampSpan {
                 if header.last_offset() >= self.limit {
                     break;
                 }
-                let is_higher = header.max_timestamp > highest && header.record_count > 0;
+                let own = max_timestamp(&header, || scan.batch(position, &header));
+                let own = own.map_err(|error| view.disk_error(&error))?;
+                let is_higher = own > highest && header.record_count > 0;
                 if is_higher && header.last_offset() >= self.log_start {
-                    (highest, start) = (header.max_timestamp, position);
+                    (highest, start) = (own, position);
                 }
             }
         }
@@ -194,7 +200,7 @@ impl MaxTimestampSpan {
         }
         part.view.find_record(
             (start, keep_searching),
-            |header| header.max_timestamp >= highest && header.last_offset() < self.limit,
+            |header| may_reach(header, highest) && header.last_offset() < self.limit,
             |record| record.timestamp >= highest && record.offset >= self.log_start,
         )
     }
@@ -221,13 +227,9 @@ impl SegmentView {
             }
             let disk_error = |error: io::Error| self.disk_error(&error);
             let batch = scan.batch(position, &header).map_err(disk_error)?;
-            let limit = batch
-                .len()
-                .saturating_mul(UNPACK_FACTOR)
-                .clamp(UNPACK_BYTES_MIN, UNPACK_BYTES_MAX);
             let corrupt = |what| self.corrupt(position, what);
             header.check_crc(&batch).map_err(corrupt)?;
-            let unpacked = records(&header, &batch, limit).map_err(corrupt)?;
+            let unpacked = records(&header, &batch, unpack_limit(&batch)).map_err(corrupt)?;
             for record in unpacked.iter() {
                 let record = record.map_err(corrupt)?;
                 if wanted(&record) {

@@ -12,11 +12,13 @@ use bytes::Bytes;
 use mainstem_protocol::batch::{BatchHeader, batches};
 
 use crate::batch::scan::{Found, HeaderScan, read_exact, to_u64, to_usize};
+use crate::batch::timestamps::{lacks_max_timestamp, max_timestamp};
 use crate::disk::{DiskFile, is_unreadable};
 use crate::limits::SCRUB_BYTES;
 use crate::log::Log;
 use crate::read::ReadError;
 use crate::read::span::SegmentView;
+use crate::segment::time_repair::FoundTimes;
 
 /// A pass over one segment, as far as it reached when the pass began. It reads without the log's lock.
 #[derive(Debug)]
@@ -31,6 +33,7 @@ pub struct Scrub {
     next: Boundary,
     /// The batch before it. No checksum covers a base offset, so a wrong one may show only in the next batch.
     previous: Boundary,
+    times: FoundTimes,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -82,6 +85,7 @@ impl Log {
             epochs: self.epochs.below(end).to_vec(),
             next: first,
             previous: first,
+            times: FoundTimes::new(segment),
         })
     }
 
@@ -90,6 +94,15 @@ impl Log {
         let found = self.segments.iter_from(scrub.view.base_offset).next();
         scrub.truncations == self.truncations()
             && found.is_some_and(|(segment, _)| Arc::ptr_eq(segment.tailed(), &scrub.view.file))
+    }
+
+    /// Adds the timestamps that a pass has found to the time index of its segment. Returns true if any were missing. This waits for the disk.
+    pub fn repair_time_index(&mut self, scrub: &Scrub) -> io::Result<bool> {
+        if self.failure.is_some() || !self.has_segment_of(scrub) {
+            return Ok(false);
+        }
+        self.segments
+            .add_times(scrub.view.base_offset, &scrub.times)
     }
 }
 
@@ -102,6 +115,11 @@ impl Scrub {
     /// The offset after the segment.
     pub fn end(&self) -> i64 {
         self.end
+    }
+
+    /// True if the pass has found timestamps for [`Log::repair_time_index`].
+    pub fn has_timestamps(&self) -> bool {
+        !self.times.is_empty()
     }
 
     /// The bytes that are checked.
@@ -117,6 +135,11 @@ impl Scrub {
             let what = match self.check_next(&mut scan, self.next.offset) {
                 Ok(None) => return Ok(Scrubbed::Done),
                 Ok(Some(Ok(header))) => {
+                    if lacks_max_timestamp(&header) {
+                        max_timestamp(&header, || scan.batch(self.next.position, &header))
+                            .and_then(|highest| self.times.add(&header, highest))
+                            .map_err(|error| view.disk_error(&error))?;
+                    }
                     let after = Boundary {
                         position: self.next.position + to_u64(header.size_in_bytes()),
                         offset: header.next_offset(),

@@ -4,6 +4,7 @@ use std::io;
 
 use super::Segment;
 use crate::batch::scan::{Found, HeaderScan};
+use crate::batch::timestamps::max_timestamp;
 
 impl Segment {
     /// The next offset after the last batch that lies wholly below `offset`.
@@ -29,11 +30,12 @@ impl Segment {
         self.rewind(offset)?;
         let mut scan = HeaderScan::new(&*file, self.size, size);
         let mut end = self.base_offset;
-        while let Found::Batch(_, header) = scan.next()?
+        while let Found::Batch(position, header) = scan.next()?
             && header.last_offset() < offset
         {
+            let highest = max_timestamp(&header, || scan.batch(position, &header))?;
             self.make_room()?;
-            self.note(&header, index_interval_bytes);
+            self.note(&header, highest, index_interval_bytes);
             end = header.next_offset();
         }
         self.cut_torn_end()?;

@@ -148,6 +148,17 @@ impl<E: Entry> Index<E> {
         }
     }
 
+    /// All entries that it has now. They can be read without the log's lock.
+    pub(crate) fn entries(&self) -> Entries<E> {
+        Entries {
+            file: IndexFile {
+                count: self.before,
+                ..self.in_file()
+            },
+            tail: self.tail.clone(),
+        }
+    }
+
     fn write(&mut self) -> io::Result<()> {
         let unwritten = self.tail.get(self.written - self.before..);
         let unwritten = unwritten.unwrap_or_default();
@@ -197,6 +208,20 @@ impl<E: Entry> Index<E> {
     #[cfg(test)]
     pub(crate) fn entries_in_memory(&self) -> usize {
         self.tail.capacity()
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Entries<E> {
+    file: IndexFile<E>,
+    tail: Vec<E>,
+}
+
+impl<E: Entry> Entries<E> {
+    pub(crate) fn read(&self) -> io::Result<Vec<E>> {
+        let mut all = self.file.read(0, self.file.count)?;
+        all.extend(&self.tail);
+        Ok(all)
     }
 }
 

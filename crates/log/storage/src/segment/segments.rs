@@ -17,6 +17,7 @@ use crate::disk::unsynced::Unsynced;
 use crate::disk::{Disk, DiskFile, remove_if_there};
 use crate::segment::gap;
 use crate::segment::successor::{Files, Successor};
+use crate::segment::time_repair::FoundTimes;
 use crate::segment::{Segment, file_name, parse_name, remove_files};
 
 #[derive(Debug)]
@@ -282,6 +283,15 @@ impl Segments {
         let range = self.closed_range(bases)?;
         self.replacements += 1;
         Some(self.closed.splice(range, [copy]).collect())
+    }
+
+    /// See [`Segment::add_times`]. The segment with this base offset must exist.
+    pub(crate) fn add_times(&mut self, base: i64, found: &FoundTimes) -> io::Result<bool> {
+        let place = (&*self.disk, &*self.dir);
+        match self.closed.iter_mut().find(|it| it.base_offset() == base) {
+            Some(closed) => closed.add_times(place, found, false),
+            None => self.active.add_times(place, found, true),
+        }
     }
 
     /// Removes the batch that holds `offset`, and everything after it. The end stays at or above `log_start`.

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_protocol::compress::Codec;
 use mainstem_storage::disk::{BudgetDisk, DirectoryEntry, Disk, DiskFile, MemDisk};
-use mainstem_storage::{FoundBatches, Log, LogConfig, OpenMode};
+use mainstem_storage::{FoundBatches, Log, LogConfig, OpenMode, Scrubbed, validate_fetched};
 
 use super::{NOW_MS, append, batch, open, small, sync};
 
@@ -416,4 +416,102 @@ fn a_compressed_batch_without_a_highest_timestamp_is_found_by_time() {
     append(&mut log, bytes.into(), NOW_MS).unwrap();
     let found = log.offset_by_time(NOW_MS, log.log_end()).unwrap();
     assert_eq!(found.map(|it| it.offset), Some(0));
+}
+
+/// Stores batches of two records as release 0.4 did. The headers of those that `lacks` names have -1, and the time index has only the others.
+fn stored_by_old_release(disk: &MemDisk, timestamps: &[i64], lacks: fn(usize) -> bool) -> Log {
+    let with = |bytes: &mut [u8], base_timestamp: i64, max_timestamp: i64| {
+        bytes[27..35].copy_from_slice(&base_timestamp.to_be_bytes());
+        bytes[35..43].copy_from_slice(&max_timestamp.to_be_bytes());
+        let crc = crc32c::crc32c(&bytes[21..]);
+        bytes[17..21].copy_from_slice(&crc.to_be_bytes());
+    };
+    let (mut log, _) = open(Arc::new(disk.clone()), small(), OpenMode::default()).unwrap();
+    let mut patches = Vec::new();
+    for (nth, timestamp) in timestamps.iter().enumerate() {
+        let bytes = batch(0, 2, if lacks(nth) { -1 } else { *timestamp });
+        let offset = append(&mut log, bytes, NOW_MS).unwrap();
+        let mut stored = log
+            .read(offset, offset + 2, 1, true)
+            .unwrap()
+            .bytes
+            .to_vec();
+        if lacks(nth) {
+            with(&mut stored, *timestamp, -1);
+            patches.push((offset, stored));
+        }
+    }
+    log.close().unwrap();
+    for (offset, stored) in patches {
+        let base = log.scrub(offset).unwrap().base_offset();
+        let path = format!("/data/orders-0/{base:020}.log");
+        let position = u64::try_from(offset - base).unwrap() / 2 * stored.len() as u64;
+        let file = disk.open(Path::new(&path), false).unwrap();
+        file.write_at(position, &stored, &[]).unwrap();
+    }
+    reopened(disk, true)
+}
+
+fn reopened(disk: &MemDisk, clean: bool) -> Log {
+    let mode = OpenMode {
+        clean,
+        ..OpenMode::default()
+    };
+    open(Arc::new(disk.clone()), small(), mode).unwrap().0
+}
+
+/// Returns the number of time indexes that were repaired.
+fn scrub_all(log: &mut Log) -> usize {
+    let (mut offset, mut repaired) = (0, 0);
+    while let Some(mut scrub) = log.scrub(offset) {
+        assert_eq!(scrub.step().unwrap(), Scrubbed::Done);
+        repaired += usize::from(log.repair_time_index(&scrub).unwrap());
+        offset = scrub.end();
+    }
+    repaired
+}
+
+fn finds_every_time(log: &Log, timestamps: &[i64]) -> bool {
+    timestamps.iter().all(|wanted| {
+        let first = (0..)
+            .step_by(2)
+            .zip(timestamps)
+            .find(|(_, it)| *it >= wanted);
+        let found = log.offset_by_time(*wanted, log.log_end()).unwrap();
+        found.map(|it| it.offset) == first.map(|(offset, _)| offset)
+    })
+}
+
+#[test]
+fn a_scrub_repairs_the_time_index_of_batches_without_a_highest_timestamp() {
+    let ascending = Vec::from_iter((0..42).map(|at| 1_000 + at));
+    let mixed = Vec::from_iter((0..42).map(|at| 1_000 + (at * 37) % 23 + at));
+    let choices: [fn(usize) -> bool; 3] = [|_| true, |nth| nth % 3 > 0, |nth| nth > 20];
+    for (timestamps, lacks) in choices
+        .into_iter()
+        .flat_map(|it| [(&ascending, it), (&mixed, it)])
+    {
+        let check = |log: &Log| {
+            assert!(finds_every_time(log, timestamps));
+            check_max_timestamps(log, timestamps);
+        };
+        let disk = MemDisk::new();
+        let mut log = stored_by_old_release(&disk, timestamps, lacks);
+        assert!(!finds_every_time(&log, timestamps));
+        assert!(scrub_all(&mut log) > 0);
+        check(&log);
+        assert_eq!(scrub_all(&mut log), 0);
+        log.close().unwrap();
+        check(&reopened(&disk, true));
+        // Recovery and a new replica build their indexes from the same headers.
+        check(&reopened(&disk, false));
+        let mut follower = timed(small(), &[]);
+        for (_, bytes) in super::contents(&log) {
+            let fetched = validate_fetched(&bytes, 0).unwrap();
+            follower.append_as_follower(&fetched[0], NOW_MS).unwrap();
+        }
+        check(&follower);
+        // The timestamps are ancient, but these records were kept by the time of their write.
+        assert_eq!(follower.has_removable_segments(NOW_MS, 84), !lacks(0));
+    }
 }

@@ -55,9 +55,25 @@ impl Partition {
     /// This blocks. Fails with [`PartitionError::Outdated`] if the segment has changed.
     pub(crate) fn scrub_step(&self, scrub: &mut Scrub) -> Result<Scrubbed, PartitionError> {
         let scrubbed = scrub.step();
+        if matches!(scrubbed, Ok(Scrubbed::Done | Scrubbed::Damaged(_))) && scrub.has_timestamps() {
+            self.repair_time_index(scrub);
+        }
         match self.with(|state| Ok(state.local.log.has_segment_of(scrub)))? {
             true => Ok(scrubbed?),
             false => Err(PartitionError::Outdated),
+        }
+    }
+
+    fn repair_time_index(&self, scrub: &Scrub) {
+        let _cuts_wait = self.files.read().unwrap_or_else(PoisonError::into_inner);
+        let _swaps_wait = lock(&self.removal);
+        let (topic, partition, segment) = (&self.topic, self.index, scrub.base_offset());
+        match self.with(|state| Ok(state.local.log.repair_time_index(scrub))) {
+            Ok(Ok(true)) => tracing::info!(%topic, partition, segment, "repaired a time index"),
+            Ok(Err(error)) => {
+                tracing::warn!(%topic, partition, segment, %error, "can't repair a time index; the next scrub tries again");
+            }
+            Ok(Ok(false)) | Err(_) => {}
         }
     }
 

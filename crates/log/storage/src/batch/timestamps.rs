@@ -1,0 +1,30 @@
+//! The highest timestamp of a stored batch. Some clients leave it at -1 in the header, and release 0.4 stored their compressed batches that way.
+
+use std::io;
+
+use bytes::Bytes;
+use mainstem_protocol::batch::{BatchHeader, TimestampType, records};
+
+use crate::batch::validate::unpack_limit;
+
+/// True if the header's highest timestamp can't be right, so that only the records have it.
+pub(crate) fn lacks_max_timestamp(header: &BatchHeader) -> bool {
+    header.max_timestamp < header.base_timestamp
+        && header.record_count > 0
+        && header.delete_horizon_ms().is_none()
+        && header.attributes.timestamp_type() == TimestampType::CreateTime
+}
+
+/// The highest timestamp of a batch. Calls `batch` for its bytes only if the header lacks it. Unreadable records don't count.
+pub(crate) fn max_timestamp(
+    header: &BatchHeader,
+    batch: impl FnOnce() -> io::Result<Bytes>,
+) -> io::Result<i64> {
+    if !lacks_max_timestamp(header) {
+        return Ok(header.max_timestamp);
+    }
+    let batch = batch()?;
+    let unpacked = records(header, &batch, unpack_limit(&batch));
+    let all = unpacked.iter().flat_map(|it| it.iter().flatten());
+    Ok(all.fold(header.max_timestamp, |max, it| max.max(it.timestamp)))
+}
