@@ -35,7 +35,11 @@ export const partitionOptions = (topic: Api["Topic"], any: string): (string | [s
 export function recordsCommand(topic: string) {
   const option = (flag: string, name: string) => (param(name) ? [flag, param(name)] : []);
   const consume = (...bounds: string[]) =>
-    mainstem("consume", [topic], [...option("--partition", "part"), !param("uncommitted") && "--committed", ...bounds]);
+    mainstem(
+      "consume",
+      [topic],
+      [...option("--partition", "part"), !!param("uncommitted") && "--uncommitted", ...bounds],
+    );
   if (isLive()) return hasFilter() ? curl(tailUrl(topic)) : consume();
   const starts = ["from", "offset"].filter((name) => param(name)).length;
   const isForward = param("order") === "oldest";
