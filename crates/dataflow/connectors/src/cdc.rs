@@ -8,6 +8,7 @@ pub mod limits;
 pub mod lost_values;
 pub mod nulls;
 pub mod options;
+pub mod origin;
 pub mod pieces;
 pub mod prints;
 pub mod rules;

@@ -16,14 +16,16 @@ mod shape;
 mod trial;
 mod url;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use mainstem_plugin::{
     BadRecord, Commit, Config, Connector, Context, Direction, Error, Extras, FarEnd, Guarantee,
-    Origin, Partition, Pending, Position, Record, Sink, Trial,
+    Origin, Partition, Pending, Position, Properties, Record, Sink, Trial,
 };
-use mainstem_sinks::{Action, Database, SinkError};
+use mainstem_sinks::{Action, CapturedDatabase, Database, SinkError};
 
+use crate::cdc::origin;
 use crate::failure::WithRemedy;
 use buffer::Buffer;
 use class::Class;
@@ -92,6 +94,8 @@ struct JdbcSink {
     late_table: Option<String>,
     /// True if this task or an earlier one has created such a table, until `mainstem reconcile --repair` has copied the missing rows.
     has_gap: bool,
+    /// What the source of this sink captures, and the options that name the tables of this sink.
+    source: Option<(CapturedDatabase, Properties)>,
 }
 
 async fn start(class: Class, context: Context) -> Result<Box<dyn Sink>, Error> {
@@ -99,8 +103,10 @@ async fn start(class: Class, context: Context) -> Result<Box<dyn Sink>, Error> {
         connector,
         config,
         files,
+        source_offsets,
         ..
     } = context;
+    let source = origin::read(&source_offsets).map_err(Error::fatal)?;
     let mapper = Mapper::new(Settings::read(class, &config)?);
     let database = match Url::read(&class.translate(&config)?)? {
         Url::Sqlite(file) => Database::sqlite(&files.permit(url::OPTION, &file)?, &connector).await,
@@ -117,6 +123,7 @@ async fn start(class: Class, context: Context) -> Result<Box<dyn Sink>, Error> {
         resumed: Vec::new(),
         late_table: None,
         has_gap: false,
+        source: source.map(|it| (it, config.with_prefix(""))),
     }))
 }
 
@@ -191,6 +198,13 @@ impl Sink for JdbcSink {
                     .iter()
                     .map(|partition| (partition.topic.to_string(), partition.index)),
             );
+            // A new topic starts the task again, so this covers every table.
+            if let Some((source, options)) = &self.source {
+                let topics: BTreeSet<_> = partitions.iter().map(|it| &*it.topic).collect();
+                let tables = Vec::from_iter(topics.iter().filter_map(|it| jdbc_table(options, it)));
+                let checked = self.database.avoid(source, &tables).await;
+                checked.map_err(|error| self.class.failure(error))?;
+            }
             let claimed = self.database.claim(partitions).await;
             let positions = claimed.map_err(|error| self.class.failure(error))?;
             let has_gap = self.database.has_gap().await;

@@ -1,7 +1,7 @@
 //! What every part of a connector starts with.
 
-use crate::Files;
 use crate::options::Config;
+use crate::{Files, SourceOffset};
 
 #[derive(Clone)]
 pub struct Context {
@@ -16,6 +16,8 @@ pub struct Context {
     pub files: Files,
     /// True for a source whose offsets are from before a restore or a failover. The lost cluster may have confirmed later ones.
     pub is_recovered: bool,
+    /// For the sink of a whole database: the offsets of its source.
+    pub source_offsets: Vec<SourceOffset>,
 }
 
 impl Context {
@@ -28,6 +30,7 @@ impl Context {
             config,
             files: Files::Anywhere,
             is_recovered: false,
+            source_offsets: Vec::new(),
         }
     }
 }

@@ -9,6 +9,7 @@
 
 pub(crate) mod action;
 pub(crate) mod audit;
+pub(crate) mod capture;
 pub(crate) mod cell;
 pub(crate) mod claims;
 pub(crate) mod commit;

@@ -85,6 +85,10 @@ pub enum SinkError {
     )]
     SharedTable { table: String, other: String },
     #[error(
+        "the source of this sink captures table {table}, so the sink would overwrite the application's rows; choose another database or table"
+    )]
+    Captured { table: String },
+    #[error(
         "table {table} wasn't emptied, because this user can't read in {positions} whether another sink fills it; grant SELECT on the tables of positions in that schema"
     )]
     HiddenSinks { table: String, positions: String },

@@ -18,6 +18,7 @@ mod topic_table;
 
 pub use database::action::Action;
 pub use database::audit::Audit;
+pub use database::capture::{CapturedDatabase, MYSQL_IDENTITY, POSITION_TABLES, copy_comment};
 pub use database::cell::{DatabaseValue, Double, Either};
 pub use database::definition::AllowedDdl;
 pub use database::dialect::DatabaseDialect;

@@ -36,6 +36,7 @@ use mainstem_stdx::lock;
 use crate::error::RequestError;
 use crate::limits::TOPICS_MAX;
 use crate::plan::Plan;
+use crate::plan::options::SQL_SOURCE;
 use crate::topics::offsets::Offsets;
 use crate::topics::{Fold, Names, TaskId};
 
@@ -199,7 +200,8 @@ impl Task {
         is_current: impl AsyncFn() -> Result<bool, RequestError>,
     ) -> Result<(), TaskError> {
         let status = &self.status;
-        let Some((offsets, counts)) = status.unless_stopped(self.claim(log)).await.transpose()?
+        let Some([offsets, counts, of_source]) =
+            status.unless_stopped(self.claim(log)).await.transpose()?
         else {
             return Ok(());
         };
@@ -228,15 +230,21 @@ impl Task {
                     None => Ok(()),
                 }
             }
-            Direction::Sink(start) => match status.unless_stopped(start(self.context())).await {
-                Some(sink) => sink::run(self, log, sink?, (&offsets, counts)).await,
-                None => Ok(()),
-            },
+            Direction::Sink(start) => {
+                let context = Context {
+                    source_offsets: of_source.all(),
+                    ..self.context()
+                };
+                match status.unless_stopped(start(context)).await {
+                    Some(sink) => sink::run(self, log, sink?, (&offsets, counts)).await,
+                    None => Ok(()),
+                }
+            }
         }
     }
 
-    /// Fences the previous owner of the task, then reads the offsets of the connector, and the counts of its calls.
-    async fn claim(&self, log: &mut impl JobLog) -> Result<(Offsets, Offsets), TaskError> {
+    /// Fences the previous owner of the task, then reads the offsets of the connector, the counts of its calls, and the offsets of a sink's source.
+    async fn claim(&self, log: &mut impl JobLog) -> Result<[Offsets; 3], TaskError> {
         log.claim(&self.names.transactional_id(&self.id)).await?;
         let name = &self.names.offsets;
         let topic = log
@@ -249,6 +257,8 @@ impl Task {
             .map(|(index, range)| ((name.clone(), *index), range.start));
         log.assign(&[(name.clone(), topic.clone())].into(), &starts.collect());
         let mut offsets = Offsets::new(&self.id.connector);
+        // No connector has an empty name.
+        let mut of_source = Offsets::new(self.plan.common.get(SQL_SOURCE).unwrap_or_default());
         let mut counts = calls::counts_of(&self.id.connector);
         while log
             .positions()
@@ -259,11 +269,12 @@ impl Task {
             for record in log.poll(IDLE_WAIT).await? {
                 offsets.apply(&record);
                 counts.apply(&record);
+                of_source.apply(&record);
             }
         }
         log.assign(&BTreeMap::new(), &BTreeMap::new());
         offsets.check_readable()?;
-        Ok((offsets, counts))
+        Ok([offsets, counts, of_source])
     }
 
     fn context(&self) -> Context {
@@ -274,6 +285,7 @@ impl Task {
             config: self.plan.config.clone(),
             files: self.files.clone(),
             is_recovered: false,
+            source_offsets: Vec::new(),
         }
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use mainstem_convert::java::whole_match;
 use mainstem_plugin::{Config, InvalidOption};
+use mainstem_sinks::POSITION_TABLES;
 use regex::Regex;
 
 use super::lost_values::LostValues;
@@ -68,7 +69,8 @@ impl Rules {
     /// The signal table is streamed with all its columns, whatever the lists say.
     pub fn captures(&self, schema: &str, table: &str) -> bool {
         let name = format!("{schema}.{table}");
-        self.is_signal_table(&name) || self.schemas.allows(schema) && self.tables.allows(&name)
+        let is_listed = || self.schemas.allows(schema) && self.tables.allows(&name);
+        self.is_signal_table(&name) || (!POSITION_TABLES.contains(&table) && is_listed())
     }
 
     pub fn captures_column(&self, table: &str, column: &str) -> bool {

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use mainstem_plugin::{Batch, Context, Error, Pending, Record, Source, SourceOffset, TopicDrift};
+use mainstem_sinks::{CapturedDatabase, MYSQL_IDENTITY};
 use serde_json::{Map, Value as Json};
 use tokio::time::Instant;
 
@@ -25,6 +26,7 @@ use crate::cdc::descriptions::{self, TableDescriptions};
 use crate::cdc::envelope;
 use crate::cdc::incremental::{Incremental, missing_table};
 use crate::cdc::limits::POLL_TIMEOUT;
+use crate::cdc::origin::Origin;
 use crate::cdc::warnings::{Warnings, list};
 
 pub struct Capture {
@@ -52,6 +54,7 @@ pub struct Capture {
     /// The tables that `tables.topic` leaves out. `None` before the first descriptions.
     keyless: Option<Vec<String>>,
     last_heartbeat: Instant,
+    origin: Origin,
 }
 
 impl Capture {
@@ -96,6 +99,7 @@ impl Capture {
             descriptions: TableDescriptions::default(),
             keyless: None,
             last_heartbeat: Instant::now(),
+            origin: Origin::default(),
         };
         if let Err(error) = capture.resume(offsets).await {
             capture.recover(error).await?;
@@ -236,6 +240,9 @@ impl Capture {
             self.drift = drift;
             self.drifted = self.history.drifts(&self.settings);
         }
+        if self.origin.is_due(&self.settings.rules) {
+            batch.offsets.extend(self.origin_offsets().await?);
+        }
         if self.reported.as_ref() != Some(&self.position) {
             batch.offsets.push(SourceOffset {
                 partition: partition(&self.settings),
@@ -244,6 +251,15 @@ impl Capture {
             self.reported = Some(self.position.clone());
         }
         Ok(batch)
+    }
+
+    async fn origin_offsets(&mut self) -> Result<Vec<SourceOffset>> {
+        let [server] = self.queries.row(MYSQL_IDENTITY).await?;
+        let mut databases = self.queries.rows::<1>("SHOW DATABASES").await?.concat();
+        databases.retain(|name| self.settings.captures_database(name));
+        let databases = databases.into_iter().collect();
+        let captured = CapturedDatabase::Mysql { server, databases };
+        Ok(self.origin.take_offsets(&self.settings.rules, captured))
     }
 
     /// Adds the records for `tables.topic`.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mainstem_sinks::copy_comment;
 use serde::Deserialize;
 
 use super::error::{CaptureError, Result};
@@ -34,6 +35,8 @@ pub struct TableEntry {
     /// True if the user may add the table to the existing publication, and read all its rows.
     pub is_permitted: bool,
     pub is_owned: bool,
+    /// True if a sink of this source has created it.
+    pub is_copy: bool,
     pub published: Option<Published>,
     /// The publication's `publish_via_partition_root`, if it exists.
     pub via_root: Option<bool>,
@@ -157,7 +160,12 @@ impl TableEntry {
             true => !self.is_partition,
             false => !self.is_partitioned,
         };
-        has_own_topic && settings.captures(&self.schema, &self.name)
+        has_own_topic && self.is_chosen(settings)
+    }
+
+    /// True if the options match this table, and it is the application's.
+    pub fn is_chosen(&self, settings: &Settings) -> bool {
+        !self.is_copy && settings.captures(&self.schema, &self.name)
     }
 
     /// True if it is the connector's job to add this table to the publication.
@@ -233,6 +241,7 @@ pub async fn tables(
         named("schemaname", "tablename"),
         named("nspname", "relname"),
     );
+    let copy = literal(&copy_comment(publication));
     let publication = literal(publication);
     let sql = format!(
         "WITH published AS MATERIALIZED (SELECT * FROM pg_publication_tables WHERE pubname = {publication} {is_listed})
@@ -242,6 +251,7 @@ pub async fn tables(
              ((SELECT pg_has_role(pubowner, 'USAGE') FROM pg_publication WHERE pubname = {publication}) AND pg_has_role(relowner, 'USAGE')
                  AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT') AND NOT row_security_active(c.oid)
              ) IS TRUE AS is_permitted, pg_has_role(relowner, 'USAGE') AS is_owned,
+             (obj_description(c.oid, 'pg_class') = {copy}) IS TRUE AS is_copy,
              (SELECT inhparent::int8 FROM pg_inherits WHERE inhrelid = c.oid AND c.relispartition) AS parent,
              relkind = 'r' AND relhassubclass AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid) AS is_inherited,
              ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped) AS computed,

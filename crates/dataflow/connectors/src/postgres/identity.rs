@@ -117,7 +117,7 @@ impl<'a> Survey<'a> {
         let mut identities = settings.identities.iter();
         let wanted = identities.find(|wanted| wanted.tables.is_match(&name))?;
         let lost_its_index = table.identity == 'i' && matches!(present(table), OldRow::Missing);
-        if !settings.captures(&table.schema, &table.name)
+        if !table.is_chosen(settings)
             || (table.lacks_key(settings) && !table.is_partition)
             || (wanted.code == table.identity && !lost_its_index)
         {

@@ -147,9 +147,8 @@ impl Monitor {
         let has_partitions = tables
             .iter()
             .any(|table| table.is_partition && table.is_captured(settings));
-        let is_left_out = |table: &TableEntry| {
-            table.published.is_none() && settings.captures(&table.schema, &table.name)
-        };
+        let is_left_out =
+            |table: &TableEntry| table.published.is_none() && table.is_chosen(settings);
         // Without a list, the publication chooses the tables.
         let is_expected = |table: &TableEntry| {
             let topic = settings.topic(&table.schema, &table.name);

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use mainstem_plugin::{Batch, Context, Error, Pending, Record, Source, SourceOffset, TopicDrift};
+use mainstem_sinks::CapturedDatabase;
 use pgwire_replication::Lsn;
 use serde_json::{Map, Value as Json};
 use tokio::time::Instant;
@@ -34,6 +35,7 @@ use crate::cdc::descriptions::TableDescriptions;
 use crate::cdc::envelope;
 use crate::cdc::incremental::Incremental;
 use crate::cdc::limits::POLL_TIMEOUT;
+use crate::cdc::origin::Origin;
 use crate::cdc::warnings::{Warnings, list};
 
 pub struct Capture {
@@ -57,6 +59,7 @@ pub struct Capture {
     last_heartbeat: Instant,
     is_slot_dropped: bool,
     hold: Option<Hold>,
+    origin: Origin,
 }
 
 struct Reader {
@@ -106,6 +109,7 @@ impl Capture {
             has_new_facts: true,
             last_heartbeat: Instant::now(),
             is_slot_dropped: false,
+            origin: Origin::default(),
         })
     }
 
@@ -234,12 +238,20 @@ impl Capture {
             settings, reader, ..
         } = self;
         let mut offsets = Vec::new();
-        if self.reported.as_ref() != Some(&reader.position) {
+        if self.reported.as_ref() != Some(&reader.position) || self.origin.is_due(settings) {
             offsets.push(SourceOffset {
                 partition: partition(settings),
                 offset: reader.position.to_offset(),
             });
             self.reported = Some(reader.position.clone());
+            if let Some(server) = &reader.position.server {
+                let captured = CapturedDatabase::Postgres {
+                    system: server.system.clone(),
+                    database: settings.database.clone(),
+                    publication: settings.publication.clone(),
+                };
+                offsets.extend(self.origin.take_offsets(settings, captured));
+            }
         }
         // No copy is meant to follow its table in this mode.
         if settings.snapshot == SnapshotMode::InitialOnly {

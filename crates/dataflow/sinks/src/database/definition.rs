@@ -2,6 +2,7 @@
 
 use super::commit::is_about_table;
 use super::dialect::DatabaseDialect;
+use super::scan::text_literal;
 use super::table::Table;
 use super::{Driver, end};
 use crate::SinkError;
@@ -96,6 +97,11 @@ async fn define(
         true if !permits.may_create => return Err(SinkError::NoTable { table: name }),
         true if is_written => {
             driver.script(&table.create()).await?;
+            if let Some(comment) = &table.comment {
+                let text = text_literal(table.dialect, comment);
+                let statement = format!("COMMENT ON TABLE {} IS {text}", table.quoted);
+                driver.script(&statement).await?;
+            }
             table.is_created = true;
         }
         false if permits.may_add_columns && table.can_widen() && table.check_columns().is_err() => {

@@ -63,7 +63,7 @@ pub(super) struct JobClaim {
     /// The job and its table. So a job with a new table starts from the beginning.
     id: String,
     /// Only its name is known.
-    table: Table,
+    pub(super) table: Table,
     jobs: Table,
     positions: Table,
     /// Raised by every claim. A worker with an older epoch can't commit.

@@ -47,6 +47,8 @@ pub struct Table {
     pub(super) found: Arc<[Column]>,
     /// True if this value has created the table.
     pub(super) is_created: bool,
+    /// The comment that it gets if it is created.
+    pub(super) comment: Option<String>,
 }
 
 impl Table {
@@ -86,6 +88,7 @@ impl Table {
             key,
             found: Arc::default(),
             is_created: false,
+            comment: None,
         })
     }
 
@@ -139,6 +142,7 @@ impl Table {
             key: (0..key.len()).collect(),
             found: found.collect(),
             is_created: false,
+            comment: None,
         }
     }
 

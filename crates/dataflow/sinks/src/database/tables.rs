@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 use mainstem_plugin::{Partition, Position};
 
 use super::action::Action;
+use super::capture::{self, CapturedDatabase};
 use super::claims::{Claims, Past};
 use super::commit::{Commit, Seal, is_about_table};
 use super::definition::{AllowedDdl, check_unaltered, define_alone, define_inside};
@@ -62,6 +63,8 @@ pub struct Database {
     mysql: Option<Box<MysqlServer>>,
     /// As the last [`Self::prepare`] has permitted.
     skips_tables: bool,
+    /// Keeps the source of this sink from capturing the tables that it creates.
+    comment: Option<String>,
 }
 
 impl Database {
@@ -128,6 +131,7 @@ impl Database {
             large: None,
             mysql: None,
             skips_tables: false,
+            comment: None,
         })
     }
 
@@ -139,8 +143,27 @@ impl Database {
         Box::pin(async move {
             match &mut self.claim {
                 Claim::Connector(claims) => claims.claim(&mut *self.driver, partitions).await,
-                Claim::Job(claim) => claim.claim(&mut *self.driver, partitions).await,
+                Claim::Job(claim) => {
+                    let driver = &mut *self.driver;
+                    if let Some(Partition { topic, .. }) = partitions.first().map(|it| &**it) {
+                        self.comment =
+                            capture::check_topic(driver, topic, &claim.table.name).await?;
+                    }
+                    claim.claim(driver, partitions).await
+                }
             }
+        })
+    }
+
+    /// Fails if the source captures one of these tables. It won't capture those that are created from now on.
+    pub fn avoid<'a>(
+        &'a mut self,
+        source: &'a CapturedDatabase,
+        tables: &'a [String],
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(async move {
+            self.comment = capture::check(&mut *self.driver, source, tables).await?;
+            Ok(())
         })
     }
 
@@ -472,6 +495,7 @@ impl Database {
         if !table.found.is_empty() && table.check_columns().is_ok() && !is_narrow {
             return Ok(());
         }
+        table.comment.clone_from(&self.comment);
         let (driver, wish) = (&mut *self.driver, (is_written, permits));
         match (&mut self.large, &self.mysql) {
             (None, _) => define_alone(driver, table, wish).await?,

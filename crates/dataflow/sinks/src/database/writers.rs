@@ -233,7 +233,7 @@ impl Places {
 }
 
 /// The schema, if the name has one, and the rest.
-fn split(dialect: DatabaseDialect, name: &str) -> (Option<&str>, &str) {
+pub(super) fn split(dialect: DatabaseDialect, name: &str) -> (Option<&str>, &str) {
     match name
         .rsplit_once('.')
         .filter(|_| dialect != DatabaseDialect::Sqlite)

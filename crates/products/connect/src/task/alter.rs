@@ -33,7 +33,7 @@ pub(crate) async fn run(
     log: &mut impl JobLog,
     alteration: Alteration,
 ) -> Result<(), TaskError> {
-    let (offsets, _) = task.claim(log).await?;
+    let [offsets, ..] = task.claim(log).await?;
     let changes: Vec<_> = match &alteration {
         Alteration::Reset | Alteration::Release => offsets
             .all()

@@ -250,6 +250,7 @@ fn sink(
     }
     let tables = [
         ("connector.class", "jdbc-sink"),
+        ("mainstem.sql.source", source),
         ("insert.mode", "upsert"),
         ("pk.mode", "record_key"),
         ("delete.enabled", "true"),
