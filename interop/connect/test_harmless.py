@@ -1,7 +1,10 @@
 """Capture never harms the application's database, and one table never stops the others. The database's own queries are the judge."""
 
+import time
+
 import pytest
 from harness import wait
+from test_migrations import LONG_TEXT, query
 from test_sources import migrate, read, source
 
 ACCOUNTS = "CREATE TABLE accounts (id int PRIMARY KEY, n int); INSERT INTO accounts VALUES (1, 0), (2, 0)"
@@ -34,3 +37,58 @@ def test_a_source_leaves_out_its_own_copies(postgres, node, eventually):
     migrate(postgres, "CREATE TABLE later (id int PRIMARY KEY); INSERT INTO later VALUES (1)")
     eventually("a later table", lambda: read(node, "SELECT * FROM shop.later"), ([(1,)], ""))
     assert postgres.sql("SELECT tablename FROM pg_publication_tables ORDER BY 1") == [("accounts",), ("later",)]
+
+
+def identities(postgres):
+    return dict(postgres.sql("SELECT relname, relreplident FROM pg_class WHERE relkind IN ('r', 'p') AND relnamespace = 'public'::regnamespace"))
+
+
+def test_a_table_in_use_holds_back_neither_the_application_nor_other_tables(postgres, node, eventually):
+    migrate(postgres, f"{ACCOUNTS}; CREATE TABLE busy (id int PRIMARY KEY); INSERT INTO busy VALUES (1)")
+    with postgres.connect() as reader, reader.transaction():
+        reader.execute("SELECT * FROM busy")
+        assert "busy: captured as soon as" in query(node, source(postgres))[1]
+        # This covers two of the source's attempts. The limit leaves room for a slow machine.
+        until = time.monotonic() + 5
+        with postgres.connect() as application:
+            application.execute("SET lock_timeout = '2s'")
+            while time.monotonic() < until:
+                application.execute("UPDATE busy SET id = id")
+        postgres.sql("UPDATE accounts SET n = 3")
+        eventually("the other table", lambda: read(node, "SELECT sum(n) FROM shop.accounts"), ([(6,)], ""))
+    eventually("the table that was in use", lambda: read(node, "SELECT * FROM shop.busy"), ([(1,)], ""))
+
+
+def test_drop_restores_only_the_identities_that_the_source_has_set(postgres, node):
+    migrate(postgres, "; ".join(f"CREATE TABLE {it} (id int PRIMARY KEY, code int NOT NULL UNIQUE)" for it in ("plain", "whole", "indexed", "keyless")))
+    migrate(postgres, "ALTER TABLE whole REPLICA IDENTITY FULL; ALTER TABLE indexed REPLICA IDENTITY USING INDEX indexed_code_key")
+    before = identities(postgres)
+    node.sql(source(postgres))
+    assert set(identities(postgres).values()) == {"f"}
+    postgres.sql("ALTER TABLE keyless DROP CONSTRAINT keyless_pkey")
+    node.restart()
+    node.sql("DROP SOURCE shop")
+    assert identities(postgres) == before
+    assert postgres.sql("SELECT (SELECT count(*) FROM pg_replication_slots), (SELECT count(*) FROM pg_publication)") == [(0, 0)]
+
+
+def test_a_new_partition_loses_no_update(postgres, node, eventually):
+    postgres.sql("CREATE TABLE a (id int PRIMARY KEY, n int, note text) PARTITION BY RANGE (id)")
+    text = "SELECT sum(n) AS n, sum(length(note)) AS size FROM {}a"
+    node.sql(f"{source(postgres)}; CREATE MATERIALIZED VIEW total AS {text.format('shop.')}")
+    # This is one transaction, so the update comes before the partition has its identity.
+    postgres.sql(f"CREATE TABLE a1 PARTITION OF a DEFAULT; INSERT INTO a VALUES (1, 1, {LONG_TEXT}); UPDATE a SET n = 5")
+    expected = postgres.sql(text.format(""))
+    eventually("the query", lambda: read(node, text.format("shop.")), (expected, ""), seconds=90)
+    # The view also warns, because the incomplete update stays in its DLQ.
+    eventually("the view", lambda: read(node, "SELECT * FROM total")[0], expected, seconds=90)
+    assert identities(postgres) == {"a": "f", "a1": "f"}
+
+
+def test_a_table_without_an_identity_leaves_the_publication_and_is_repaired(postgres, node, eventually):
+    migrate(postgres, ACCOUNTS)
+    node.sql(source(postgres))
+    postgres.sql("ALTER TABLE accounts DROP CONSTRAINT accounts_pkey, REPLICA IDENTITY DEFAULT")
+    wait("the removal", lambda: not postgres.sql("SELECT 1 FROM pg_publication_tables"), seconds=30)
+    migrate(postgres, "UPDATE accounts SET n = 4; DELETE FROM accounts WHERE id = 1; ALTER TABLE accounts ADD PRIMARY KEY (id)")
+    eventually("the repair", lambda: read(node, "SELECT * FROM shop.accounts"), ([(2, 4)], ""), seconds=90)

@@ -2,7 +2,7 @@
 //!
 //! Invariant: the topics hold the copied rows exactly as they were at the stored [`position::Position`]. Otherwise the status names a [`drift::Drift`].
 //!
-//! `pgoutput`, `values`, `table`, `provenance`, `events`, `identity`, `captured_tables` and `position` are pure. `startup`, `snapshot`, `stream`, `chunks` and `monitor` drive them over a `session`.
+//! `pgoutput`, `values`, `table`, `provenance`, `events`, `identity`, `captured_tables` and `position` are pure. `startup`, `snapshot`, `stream`, `chunks`, `upkeep` and `monitor` drive them over a `session`.
 
 mod captured;
 mod captured_tables;
@@ -16,6 +16,7 @@ mod facts;
 mod hold;
 mod identity;
 mod limits;
+mod lock;
 mod monitor;
 mod pgoutput;
 mod position;
@@ -31,6 +32,7 @@ mod stream;
 mod table;
 #[cfg(test)]
 mod tests;
+mod upkeep;
 mod values;
 
 use mainstem_plugin::{

@@ -9,6 +9,7 @@
 mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use mainstem_plugin::SourceOffset;
 use serde::{Deserialize, Serialize};
@@ -220,6 +221,16 @@ impl CapturedTables {
             self.interrupt();
         } else if !is_explained {
             self.is_changed |= self.sightings.insert(sighting);
+        }
+    }
+
+    /// Notes that these topics have records that lack a large value.
+    pub fn note_incomplete(&mut self, topics: &BTreeSet<Arc<str>>) {
+        for topic in topics {
+            if let Some(entry) = self.entries.get_mut(&**topic) {
+                entry.flag(Drift::Incomplete, true);
+                self.is_changed = true;
+            }
         }
     }
 

@@ -9,6 +9,7 @@ use super::error::{CaptureError, Result};
 use super::pgoutput::{Relation, RelationColumn};
 use super::session::{Session, commas, identifier, literal};
 use super::settings::Settings;
+use crate::cdc::rules::TABLE_LIST;
 
 /// A table that can be published.
 #[derive(Default, Deserialize)]
@@ -37,6 +38,8 @@ pub struct TableEntry {
     pub is_owned: bool,
     /// True if a sink of this source has created it.
     pub is_copy: bool,
+    /// True if an extension owns the table or its schema, as with the work tables of `pg_repack`.
+    pub is_of_extension: bool,
     pub published: Option<Published>,
     /// The publication's `publish_via_partition_root`, if it exists.
     pub via_root: Option<bool>,
@@ -62,6 +65,7 @@ pub struct KeyEntry {
 pub struct PublicationEntry {
     pub oid: u32,
     pub name: String,
+    pub comment: Option<String>,
     /// True if it publishes updates or deletes.
     pub needs_identity: bool,
     pub sends_stored_columns: bool,
@@ -165,7 +169,11 @@ impl TableEntry {
 
     /// True if the options match this table, and it is the application's.
     pub fn is_chosen(&self, settings: &Settings) -> bool {
-        !self.is_copy && settings.captures(&self.schema, &self.name)
+        let is_unasked = self.is_of_extension
+            && self.published.is_none()
+            && settings.owns_publication()
+            && settings.config.text(TABLE_LIST).is_empty();
+        !self.is_copy && !is_unasked && settings.captures(&self.schema, &self.name)
     }
 
     /// True if it is the connector's job to add this table to the publication.
@@ -252,6 +260,8 @@ pub async fn tables(
                  AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT') AND NOT row_security_active(c.oid)
              ) IS TRUE AS is_permitted, pg_has_role(relowner, 'USAGE') AS is_owned,
              (obj_description(c.oid, 'pg_class') = {copy}) IS TRUE AS is_copy,
+             EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')
+                 OR EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_namespace'::regclass AND objid = n.oid AND deptype = 'e') AS is_of_extension,
              (SELECT inhparent::int8 FROM pg_inherits WHERE inhrelid = c.oid AND c.relispartition) AS parent,
              relkind = 'r' AND relhassubclass AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid) AS is_inherited,
              ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped) AS computed,
@@ -293,7 +303,7 @@ pub async fn publications(session: &mut Session) -> Result<Vec<PublicationEntry>
     };
     let (listed, filtered) = (names(listed), names(filtered));
     let sql = format!(
-        "SELECT p.oid::int8, pubname AS name, pubupdate OR pubdelete AS needs_identity, pubviaroot AS is_via_root, puballtables AS has_all_tables,
+        "SELECT p.oid::int8, pubname AS name, obj_description(p.oid, 'pg_publication') AS comment, pubupdate OR pubdelete AS needs_identity, pubviaroot AS is_via_root, puballtables AS has_all_tables,
              (to_json(p) ->> 'pubgencols' = 's') IS TRUE AS sends_stored_columns, {schemas} AS schemas,
              (SELECT coalesce(json_object_agg(prrelid, json_build_object('columns', {listed}, 'filtered', {filtered})), '{{}}')
               FROM pg_publication_rel WHERE prpubid = p.oid) AS tables

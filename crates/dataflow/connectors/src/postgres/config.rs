@@ -86,7 +86,7 @@ pub const OPTIONS: &[OptionDef] = &[
     OptionDef::optional(
         "replica.identity.autoset.values",
         List,
-        "Replica identities to set at the start, as `pattern:FULL`, `pattern:DEFAULT` or `pattern:INDEX name`.",
+        "Replica identities to set, also on later tables, as `pattern:FULL`, `pattern:DEFAULT` or `pattern:INDEX name`.",
     ),
     OptionDef::optional(
         "schema.include.list",

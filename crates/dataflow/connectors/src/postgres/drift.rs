@@ -56,6 +56,12 @@ pub enum Drift {
         "a column was added with values, renamed or converted, and PostgreSQL sends no events for that"
     )]
     Columns,
+    /// Release 0.5 couldn't read this name. It repairs the other drift in the same way.
+    #[serde(rename(serialize = "Columns"))]
+    #[error(
+        "an update lacked a large value, because the table or a partition didn't have REPLICA IDENTITY FULL"
+    )]
+    Incomplete,
     #[error("a label of an enum was renamed, and PostgreSQL sends no events for that")]
     Labels,
     #[error(
@@ -67,7 +73,7 @@ pub enum Drift {
 impl Drift {
     pub fn kind(self) -> DriftKind {
         match self {
-            Self::Columns => DriftKind::Columns,
+            Self::Columns | Self::Incomplete => DriftKind::Columns,
             Self::KeyChanged | Self::OtherKey => DriftKind::Key,
             Self::Recovered => DriftKind::Recovery,
             _ => DriftKind::Rows,
@@ -76,6 +82,9 @@ impl Drift {
 
     /// True if copies have no rows that the table lacks, so that writing every row again repairs them.
     pub fn is_overwritable(self) -> bool {
-        matches!(self, Self::EarlierRows | Self::Attached | Self::Columns)
+        matches!(
+            self,
+            Self::EarlierRows | Self::Attached | Self::Columns | Self::Incomplete
+        )
     }
 }

@@ -113,6 +113,8 @@ pub enum CaptureError {
         "the stored list of tables has format version {0}, which a newer release wrote. Run that release"
     )]
     NewerLedger(u64),
+    #[error("a table is in use, so this statement has to wait: {0}")]
+    InUse(String),
     #[error("{0} was truncated or rewritten while the snapshot began")]
     Rewritten(String),
     #[error("a table was dropped or renamed while its capture began: {0}")]
@@ -187,6 +189,7 @@ impl CaptureError {
             | Self::Disconnected(_)
             | Self::Standby
             | Self::SlotInUse { .. }
+            | Self::InUse(_)
             | Self::Rewritten(_)
             | Self::Vanished(_) => true,
             _ => false,

@@ -1,5 +1,8 @@
 //! Turns rows and changes into the records of one batch.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use mainstem_plugin::{Datum, Header, Record, Value};
 
 use super::captured_tables::Sighting;
@@ -18,6 +21,8 @@ pub struct Events<'a> {
     pub records: Vec<Record>,
     pub warnings: Vec<String>,
     pub sightings: Vec<Sighting>,
+    /// The topics of a source of SQL that got an update without one of its large values.
+    pub incomplete: BTreeSet<Arc<str>>,
     /// A table whose copy was interrupted.
     pub partial_table: Option<u32>,
     /// The index and the key of each record of that table. A record stays only if its row was copied.
@@ -34,6 +39,7 @@ impl<'a> Events<'a> {
             records: Vec::new(),
             warnings: Vec::new(),
             sightings: Vec::new(),
+            incomplete: BTreeSet::new(),
             partial_table: None,
             undecided: Vec::new(),
             messages: 0,
@@ -150,6 +156,11 @@ impl<'a> Events<'a> {
         value: Envelope,
         header: Option<Header>,
     ) -> Result<()> {
+        let is_missing =
+            |(at, cell): (usize, &Cell)| *cell == Cell::Unchanged && table.is_needed(at);
+        if self.settings.tables_topic.is_some() && row.iter().enumerate().any(is_missing) {
+            self.incomplete.insert(table.shape.topic.clone());
+        }
         let (first, key) = (self.records.len(), table.key(row)?);
         table.shape.emit(key, value, header, &mut self.records);
         if self.partial_table == Some(table.relation.oid) {

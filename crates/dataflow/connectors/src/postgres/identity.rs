@@ -3,12 +3,15 @@
 //! The rules are those of `CheckCmdReplicaIdentity` in PostgreSQL's `execReplication.c`. They apply to each table that holds rows, and to each
 //! publication that contains it or one of its ancestors.
 
+mod steps;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::captured_tables::Horizon;
 use super::catalog::{KeyEntry, Listing, PublicationEntry, TableEntry};
 use super::settings::{Identity, Settings};
 use crate::cdc::warnings::list;
+pub use steps::{Step, Undo};
 
 /// Why UPDATE and DELETE fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
@@ -123,14 +126,18 @@ impl<'a> Survey<'a> {
         {
             return None;
         }
-        let old_row = altered(table, wanted);
+        let harm = self.harm(table, altered(table, wanted));
+        Some(harm.map_or(Ok(wanted), Err))
+    }
+
+    /// The replica identity error that a table would have in any publication.
+    fn harm(&self, table: &TableEntry, old_row: OldRow) -> Option<ReplicaIdentityError> {
         let mut others = self.others.iter();
-        let identity_error = self.planned_identity_error(table, old_row).or_else(|| {
+        self.planned_identity_error(table, old_row).or_else(|| {
             others.find_map(|other| {
                 identity_error(table, old_row, other, self.listing(other, table)?)
             })
-        });
-        Some(identity_error.map_or(Ok(wanted), Err))
+        })
     }
 
     /// The tables that the connector must not publish, by oid. A partitioned table has the blocker of one of its partitions.

@@ -43,3 +43,13 @@ pub const HOLD_MARGIN: Duration = Duration::from_secs(2);
 /// The time between the positions that a held slot can be confirmed at. With more positions, every second one is dropped.
 pub const HOLD_SPACING: Duration = Duration::from_secs(1);
 pub const HOLD_MARKS_MAX: usize = 10_000;
+/// How long we wait for the lock of a table. The application's statements queue behind us meanwhile.
+pub const LOCK_WAIT: Duration = Duration::from_millis(100);
+/// The pause after a lock was refused, while the stream runs. Without a stream, it is the second one.
+pub const LOCK_PAUSE: Duration = Duration::from_secs(2);
+pub const LOCK_PAUSE_SHORT: Duration = Duration::from_millis(400);
+/// After this many refused locks, a starting task leaves the other tables for later, and `DROP SOURCE` gives up.
+pub const LOCK_REFUSALS_MAX: usize = 10;
+/// How often the catalog is checked for a migration. A check that takes long is followed by a pause of so many times its duration.
+pub const UPKEEP_INTERVAL: Duration = Duration::from_millis(500);
+pub const UPKEEP_REST: u32 = 4;

@@ -32,6 +32,10 @@ impl Monitor {
         self.checked = None;
     }
 
+    pub fn is_due(&self) -> bool {
+        (self.checked).is_none_or(|checked| checked.elapsed() >= MONITOR_INTERVAL)
+    }
+
     /// Returns the new tables that the connector can publish now.
     pub async fn check_if_due(
         &mut self,
@@ -39,10 +43,7 @@ impl Monitor {
         settings: &Settings,
         captured_tables: Option<&mut CapturedTables>,
     ) -> Result<Vec<TableEntry>> {
-        if self
-            .checked
-            .is_some_and(|checked| checked.elapsed() < MONITOR_INTERVAL)
-        {
+        if !self.is_due() {
             return Ok(Vec::new());
         }
         let slot = catalog::slot(session, &settings.slot).await?;
@@ -110,6 +111,14 @@ impl Monitor {
             .iter()
             .filter(|table| table.published.is_some() || table.is_due(settings));
         warnings.extend(missing_table(settings, streamed.map(TableEntry::full_name)));
+        let awaiting = survey.awaiting();
+        let waiting = survey.tables.iter();
+        let waiting = waiting.filter(|it| it.is_due(settings) && awaiting.contains(&it.oid));
+        let waiting = Vec::from_iter(waiting.map(TableEntry::full_name));
+        warnings.extend((!waiting.is_empty()).then(|| {
+            let names = list(&waiting);
+            format!("{names}: captured as soon as no long transaction uses the table")
+        }));
         self.table_warnings = warnings;
         let blockers = survey.blockers();
         let mut new = survey.tables;
@@ -117,6 +126,7 @@ impl Monitor {
             table.is_due(settings)
                 && !blockers.contains_key(&table.oid)
                 && !conflicts.contains_key(&table.oid)
+                && !awaiting.contains(&table.oid)
                 && table.is_permitted
         });
         Ok(new)

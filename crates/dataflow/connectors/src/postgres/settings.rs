@@ -115,6 +115,13 @@ impl Settings {
         })
     }
 
+    /// True for a source of SQL. No other connector uses its publication.
+    pub fn owns_publication(&self) -> bool {
+        self.tables_topic.is_some()
+            && self.publication == self.slot
+            && self.publication_mode() == "filtered"
+    }
+
     pub fn publication_mode(&self) -> &str {
         self.config.text("publication.autocreate.mode")
     }

@@ -2,12 +2,12 @@
 
 use mainstem_plugin::{Context, Error};
 
-use super::catalog;
 use super::error::{CaptureError, Result};
-use super::limits::{DISCARD_PAUSE, DISCARD_TRIES};
+use super::limits::{DISCARD_PAUSE, DISCARD_TRIES, LOCK_REFUSALS_MAX};
 use super::session::{Login, Session, identifier, literal};
 use super::settings::Settings;
 use super::startup::drop_slot;
+use super::{catalog, lock, publication};
 
 const DENIED: &str = "42501";
 
@@ -63,7 +63,7 @@ pub async fn check(login: &Login, queries: &mut Session, settings: &Settings) ->
     }
 }
 
-/// Drops the slot and the publication.
+/// Drops the slot and the publication, and gives the tables their old identities.
 pub async fn discard(context: Context) -> Result<(), Error> {
     let settings = Settings::new(&context.config)?;
     let login = settings.login(&context.files)?;
@@ -77,17 +77,41 @@ pub async fn discard(context: Context) -> Result<(), Error> {
         for _ in 0..DISCARD_TRIES {
             match catalog::slot(&mut session, &settings.slot).await? {
                 Some(slot) if slot.process.is_some() => tokio::time::sleep(DISCARD_PAUSE).await,
-                Some(_) => break,
-                None => return session.execute(&publication).await,
+                Some(_) | None => break,
             }
         }
-        drop_slot(&mut session, &settings).await?;
-        session.execute(&publication).await
+        if catalog::slot(&mut session, &settings.slot).await?.is_some() {
+            drop_slot(&mut session, &settings).await?;
+        }
+        let left = reset_identities(&mut session, &settings).await?;
+        session.execute(&publication).await.map(|()| left)
     };
-    dropped.await.map_err(|error| {
-        let slot = literal(&settings.slot);
-        Error::fatal(format!(
-            "its replication slot may be left, and would retain WAL: {error}. Run: SELECT pg_drop_replication_slot({slot}); {publication};"
+    match dropped.await {
+        Ok(left) if left.is_empty() => Ok(()),
+        Ok(left) => Err(Error::fatal(format!(
+            "some tables are in use, and keep the replica identity that the source has set. Run later: {left}"
+        ))),
+        Err(error) => Err(Error::fatal(format!(
+            "its replication slot may be left, and would retain WAL: {error}. Run: SELECT pg_drop_replication_slot({}); {publication};",
+            literal(&settings.slot)
+        ))),
+    }
+}
+
+/// Returns the statements that got no lock.
+async fn reset_identities(session: &mut Session, settings: &Settings) -> Result<String> {
+    if !settings.owns_publication() || publication::oid(session, settings).await?.is_none() {
+        return Ok(String::new());
+    }
+    // From now on, the publication demands no identity.
+    let name = identifier(&settings.publication);
+    session
+        .execute(&format!(
+            "ALTER PUBLICATION {name} SET (publish = 'insert')"
         ))
-    })
+        .await?;
+    let survey = publication::survey(session, settings).await?;
+    let work = (survey.resets(), survey.undo());
+    let left = lock::take_all(session, settings, work, LOCK_REFUSALS_MAX).await?;
+    Ok(Vec::from_iter(left.iter().map(|step| format!("{};", step.sql))).join(" "))
 }

@@ -30,6 +30,7 @@ use super::session::{Login, Session};
 use super::settings::{Settings, SnapshotMode};
 use super::snapshot::{Scan, Snapshot};
 use super::stream::Stream;
+use super::upkeep::Upkeep;
 use super::{setup, startup};
 use crate::cdc::descriptions::TableDescriptions;
 use crate::cdc::envelope;
@@ -44,6 +45,7 @@ pub struct Capture {
     /// The last position that the runtime got.
     reported: Option<Position>,
     monitor: Monitor,
+    upkeep: Upkeep,
     incremental: Option<Incremental>,
     warnings: Warnings,
     /// The list of captured tables's warnings. `None` before the first batch.
@@ -101,6 +103,7 @@ impl Capture {
             settings,
             reported: stored,
             monitor: Monitor::default(),
+            upkeep: Upkeep::default(),
             warnings: Warnings::default(),
             drifts: None,
             descriptions: TableDescriptions::default(),
@@ -111,6 +114,18 @@ impl Capture {
             is_slot_dropped: false,
             origin: Origin::default(),
         })
+    }
+
+    async fn keep_up(&mut self) -> Result<()> {
+        // A new table should have its identity when the monitor finds it.
+        if self.monitor.is_due() {
+            self.upkeep.make_due();
+        }
+        let (is_streaming, session) = (self.reader.is_streaming(), &mut self.reader.queries);
+        (self
+            .upkeep
+            .run_if_due(session, &self.settings, is_streaming))
+        .await
     }
 
     async fn next_batch(&mut self) -> Result<Batch, Error> {
@@ -143,8 +158,10 @@ impl Capture {
             mut records,
             warnings,
             sightings,
+            incomplete,
             ..
         } = events;
+        reader.captured_tables.note_incomplete(&incomplete);
         let has_sightings = !sightings.is_empty() && settings.tables_topic.is_some();
         for sighting in sightings {
             reader.captured_tables.note(settings, sighting);
@@ -281,6 +298,7 @@ impl Source for Capture {
                 Some(_) => Box::pin(self.describe()).await?,
                 None => Vec::new(),
             };
+            Box::pin(self.keep_up()).await?;
             let mut batch = self.next_batch().await?;
             batch.records.splice(..0, described);
             self.settings.lost_values.move_to(&mut batch.records);

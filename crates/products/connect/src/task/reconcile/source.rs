@@ -22,6 +22,8 @@ use crate::topics::offsets::Offsets;
 
 /// The cell of a field that is present and null. A missing field counts as [`RowFingerprint::NULL`].
 const EXPLICIT_NULL: u32 = u32::MAX;
+/// The cell of a placeholder that must be replaced. No row of a table has it.
+const MISSING: u32 = u32::MAX - 1;
 
 pub(super) struct SourceEnds {
     tables: Box<dyn Captured>,
@@ -32,6 +34,8 @@ pub(super) struct SourceEnds {
     other_routes: BTreeMap<Arc<str>, Arc<str>>,
     /// The topics whose tables have drifted, and may have other columns now.
     altered: Vec<Str>,
+    /// True if the topics are compacted, so that the last record of each row must have all its values.
+    needs_whole_rows: bool,
     starts_late: bool,
     offsets: Follower<Offsets>,
     /// The client and the transactional id of a repair.
@@ -73,6 +77,7 @@ impl SourceEnds {
             routes,
             other_routes,
             altered,
+            needs_whole_rows: of.definition.properties.contains_key("tables.topic"),
             starts_late: all.iter().any(|(_, has_old_rows)| !has_old_rows),
             offsets: offsets.map_err(Error::retry)?,
             tables,
@@ -97,8 +102,13 @@ impl SourceEnds {
     fn print(&mut self, record: &plugin::Record) -> Result<RowFingerprint, BadRecord> {
         let mut print = self.tables.print(record)?;
         if self.altered.iter().any(|it| **it == *record.topic) {
-            let nulls = (print.cells.iter_mut()).filter(|it| **it == RowFingerprint::NULL);
-            nulls.for_each(|it| *it = EXPLICIT_NULL);
+            for cell in &mut print.cells {
+                *cell = match *cell {
+                    RowFingerprint::NULL => EXPLICIT_NULL,
+                    RowFingerprint::UNCHANGED if self.needs_whole_rows => MISSING,
+                    other => other,
+                };
+            }
         }
         Ok(print)
     }
