@@ -3,7 +3,7 @@
 import time
 
 import pytest
-from harness import wait
+from harness import DIR, wait
 from test_migrations import LONG_TEXT, query
 from test_sources import migrate, read, source
 
@@ -92,3 +92,22 @@ def test_a_table_without_an_identity_leaves_the_publication_and_is_repaired(post
     wait("the removal", lambda: not postgres.sql("SELECT 1 FROM pg_publication_tables"), seconds=30)
     migrate(postgres, "UPDATE accounts SET n = 4; DELETE FROM accounts WHERE id = 1; ALTER TABLE accounts ADD PRIMARY KEY (id)")
     eventually("the repair", lambda: read(node, "SELECT * FROM shop.accounts"), ([(2, 4)], ""), seconds=90)
+
+
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_a_url_can_be_one_secret_with_the_parameters_of_other_drivers(request, node, eventually, kind):
+    server = request.getfixturevalue(kind)
+    migrate(server, f"{ACCOUNTS}; CREATE DATABASE copy")
+    parameters = "?connect_timeout=10&application_name=app" + ("&schema=public&channel_binding=prefer" if kind == "postgres" else "")
+    (DIR / "urls").write_text(f"source={server.url()}{parameters}\nsink={server.url('copy')}{parameters}\nwrong=nonsense")
+    assert "needs a user" in node.refusal("sql", "-e", source(server, kind, f"${{file:{DIR}/urls:wrong}}"))
+    node.sql(f"{source(server, kind, f'${{file:{DIR}/urls:source}}')}; {sink(kind, f'${{file:{DIR}/urls:sink}}')}")
+    eventually("the copy", lambda: node.refusal("reconcile", "copy"), "")
+    assert list(server.sql("SELECT count(*) FROM accounts", "copy")) == [(2,)]
+    assert server.PASSWORD not in str(node.call("GET", "/connectors?expand=info"))
+
+
+def test_the_setup_steps_fit_the_hosting_service(postgres, node):
+    postgres.sql("CREATE ROLE rds_replication; CREATE USER app PASSWORD 'secret'")
+    create = source(postgres, url=f"postgres://app:secret@127.0.0.1:{postgres.port}/postgres")
+    assert "GRANT rds_replication TO app;" in node.refusal("sql", "-e", create)

@@ -5,6 +5,7 @@
 mod connector;
 mod context;
 mod data;
+mod database_url;
 mod error;
 mod far_end;
 mod function;
@@ -19,6 +20,7 @@ mod trial;
 pub use connector::{Connector, Direction, Extras, Guarantee, Release, RowKey, Trial};
 pub use context::Context;
 pub use data::{Datum, Field, Kind, Schema, Value, logical};
+pub use database_url::{DATABASE_URL, UrlError, url_options};
 pub use error::{BadRecord, BadRecordKind, Error, InvalidOption};
 pub use far_end::{
     Captured, Copied, FarEnd, NO_REPAIR, SavedRows, TargetWriter, Unchecked, UndoCounts,

@@ -188,8 +188,6 @@ pub enum SinkError {
     RootsInUrl,
     #[error("for TLS, the URL must name one host, and no hostaddr")]
     TlsNeedsOneHost,
-    #[error("channel_binding=require isn't supported; use sslmode=verify-full instead")]
-    NoChannelBinding,
     /// A secret that the options refer to is missing on this machine.
     #[error("{reference} can't be read where the job runs: {cause}")]
     Secret { reference: String, cause: String },

@@ -64,7 +64,7 @@ pub enum CaptureError {
     #[error("the user may not read the binlog. Grant it REPLICATION SLAVE")]
     CannotReplicate,
     #[error(
-        "the user lacks privileges. An administrator must run:\nGRANT SELECT, RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {0};"
+        "the user lacks privileges. An administrator must run:\nGRANT SELECT, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {0};"
     )]
     Unprepared(String),
     #[error(

@@ -62,7 +62,7 @@ pub enum CaptureError {
     Standby,
     #[error("wal_level is {0}. Run ALTER SYSTEM SET wal_level = logical, and restart PostgreSQL")]
     WalLevel(String),
-    #[error("PostgreSQL isn't ready for change data capture. As a superuser, run:\n{0}")]
+    #[error("PostgreSQL isn't ready for change data capture. An administrator must run:\n{0}")]
     Unprepared(String),
     #[error(
         "no table matches. Check table.include.list and the publication: a pattern must match all of schema.table. A partitioned table needs publish.via.partition.root=true"

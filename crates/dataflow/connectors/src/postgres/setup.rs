@@ -4,12 +4,76 @@ use mainstem_plugin::{Context, Error};
 
 use super::error::{CaptureError, Result};
 use super::limits::{DISCARD_PAUSE, DISCARD_TRIES, LOCK_REFUSALS_MAX};
-use super::session::{Login, Session, identifier, literal};
+use super::session::{Login, Session, commas, identifier, literal};
 use super::settings::Settings;
 use super::startup::drop_slot;
 use super::{catalog, lock, publication};
 
 const DENIED: &str = "42501";
+
+/// A hosting service, which allows no `ALTER SYSTEM`.
+struct Service {
+    /// A role that only this service has.
+    role: &'static str,
+    /// How to get `wal_level = logical`.
+    logical: &'static str,
+    /// Where the other settings are.
+    settings: &'static str,
+}
+
+const RDS: &str = "rds_replication";
+const SERVICES: [Service; 5] = [
+    Service {
+        role: RDS,
+        logical: "set rds.logical_replication = 1 in a custom parameter group, and reboot",
+        settings: "the parameter group",
+    },
+    Service {
+        role: "cloudsqlsuperuser",
+        logical: "set the database flag cloudsql.logical_decoding to on, and restart",
+        settings: "the database flags",
+    },
+    Service {
+        role: "azure_pg_admin",
+        logical: "set the server parameter wal_level to logical, and restart",
+        settings: "the server parameters",
+    },
+    Service {
+        role: "neon_superuser",
+        logical: "enable logical replication in the settings of the project",
+        settings: "the settings of the project",
+    },
+    Service {
+        role: "supabase_admin",
+        logical: "set wal_level to logical in the settings of the database, and restart",
+        settings: "the settings of the database",
+    },
+];
+
+/// The steps for `wal_level`, for more slots, and for the right to replicate.
+async fn steps(queries: &mut Session, user: &str, slots: &str) -> Result<[String; 3]> {
+    let roles = commas(SERVICES.iter().map(|it| literal(it.role)));
+    let sql = format!("SELECT min(rolname::text) FROM pg_roles WHERE rolname IN ({roles})");
+    let [role] = queries.row(&sql).await?;
+    let replicate = match &*role {
+        RDS => format!("GRANT {RDS} TO {user};"),
+        _ => format!("ALTER ROLE {user} REPLICATION;"),
+    };
+    Ok(match SERVICES.iter().find(|it| it.role == role) {
+        Some(Service {
+            logical, settings, ..
+        }) => [
+            format!("-- {logical}"),
+            format!("-- set max_replication_slots to {slots} in {settings}, and restart"),
+            replicate,
+        ],
+        None => [
+            "ALTER SYSTEM SET wal_level = logical; -- then restart PostgreSQL".to_owned(),
+            format!("ALTER SYSTEM SET max_replication_slots = {slots}; -- then restart PostgreSQL"),
+            replicate,
+        ],
+    })
+}
 
 /// Fails with all statements that an administrator must run. It changes nothing.
 pub async fn check(login: &Login, queries: &mut Session, settings: &Settings) -> Result<()> {
@@ -25,16 +89,11 @@ pub async fn check(login: &Login, queries: &mut Session, settings: &Settings) ->
         Session::for_replication(login).await,
         Err(CaptureError::Server { code, .. }) if code == DENIED
     );
+    let [logical, more_slots, replicate] = steps(queries, &user, &slots).await?;
     let needs = [
-        (
-            level != "logical",
-            "ALTER SYSTEM SET wal_level = logical; -- then restart PostgreSQL".to_owned(),
-        ),
-        (
-            slots != "0",
-            format!("ALTER SYSTEM SET max_replication_slots = {slots}; -- then restart PostgreSQL"),
-        ),
-        (is_denied, format!("ALTER ROLE {user} REPLICATION;")),
+        (level != "logical", logical),
+        (slots != "0", more_slots),
+        (is_denied, replicate),
         (
             may_create != "t",
             format!("GRANT CREATE ON DATABASE {database} TO {user};"),

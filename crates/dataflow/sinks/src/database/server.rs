@@ -55,17 +55,19 @@ impl PostgresServer {
         if parameter(url, "sslrootcert").is_some() {
             return Err(SinkError::RootsInUrl);
         }
+        // The driver doesn't know the modes that verify.
+        let mut config: Config = without_ssl_mode(url).parse()?;
         let mode = match ssl_mode(parameter(url, "sslmode").unwrap_or("prefer"))? {
+            // We can't bind a login to its channel. A verified certificate also rules out a man in the middle.
+            _ if config.get_channel_binding() == ChannelBinding::Require => {
+                config.channel_binding(ChannelBinding::Disable);
+                SslMode::VerifyFull
+            }
             SslMode::Disable => SslMode::Disable,
             mode @ (SslMode::Prefer | SslMode::Require) if roots.is_none() => mode,
             // Unlike in libpq, `verify-ca` also checks the host name. Otherwise any certificate of a public authority would pass.
             _ => SslMode::VerifyFull,
         };
-        // The driver doesn't know the modes that verify.
-        let config: Config = without_ssl_mode(url).parse()?;
-        if config.get_channel_binding() == ChannelBinding::Require {
-            return Err(SinkError::NoChannelBinding);
-        }
         let is_optional = matches!(mode, SslMode::Disable | SslMode::Prefer);
         let tls = match (config.get_hosts(), config.get_hostaddrs()) {
             ([Host::Tcp(host)], []) => Some(TlsConfig {
@@ -220,7 +222,7 @@ mod tests {
             ("db?sslmode=disable&sslmode=require", false, "Some(Require)"),
             ("db?sslmode=verify-ca", false, "Some(VerifyFull)"),
             ("db?sslmode=disable", true, "Some(Disable)"),
-            ("db?channel_binding=require", false, "NoChannelBinding"),
+            ("db?channel_binding=require", false, "Some(VerifyFull)"),
             (
                 "db?user=a&sslmode=verify-full&port=1",
                 false,

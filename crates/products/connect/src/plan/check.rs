@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use mainstem_convert::{CONVERTERS, PREDICATES, TRANSFORMS};
 use mainstem_plugin::{
-    Config, Connector, Converter, Direction, Guarantee, InvalidOption, OptionDef, OptionType, Part,
-    Plugin, Properties,
+    Config, Connector, Converter, DATABASE_URL, Direction, Guarantee, InvalidOption, OptionDef,
+    OptionType, Part, Plugin, Properties, url_options,
 };
 use mainstem_stdx::nearest;
 use regex::Regex;
@@ -66,7 +66,7 @@ pub(crate) fn check(environment: &Environment, given: &Properties) -> Checked {
             Err(problem) => checker.problems.push(problem),
         }
     }
-    let plan = checker.plan();
+    let plan = checker.expand_url().and_then(|()| checker.plan());
     let Checker {
         sections,
         mut problems,
@@ -137,6 +137,24 @@ struct Checker<'a> {
 }
 
 impl Checker<'_> {
+    /// Adds the options for a URL that was one reference to a secret. The statement's own options win.
+    fn expand_url(&mut self) -> Option<()> {
+        let Some(url) = self.properties.get(DATABASE_URL) else {
+            return Some(());
+        };
+        if !self.problems.is_empty() {
+            return None;
+        }
+        let options = match url_options(url, &self.common("connector.class")) {
+            Ok(options) => options,
+            Err(error) => return self.refuse("url", error.to_string()),
+        };
+        for (name, value) in options {
+            self.properties.entry(name).or_insert(value);
+        }
+        Some(())
+    }
+
     fn plan(&mut self) -> Option<Plan> {
         let common = self.section("Common", "", options::COMMON);
         let errors = self.section("Error Handling", "", options::ERRORS);

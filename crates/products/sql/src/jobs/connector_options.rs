@@ -5,10 +5,10 @@
 use std::path::Path;
 
 use mainstem_dialect::computed::parse;
-use mainstem_plugin::Properties;
+use mainstem_plugin::{DATABASE_URL, Properties, UrlError, url_options};
+use mainstem_security::providers::placeholders;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Statement, WithOptions};
-use percent_encoding::percent_decode_str;
 
 use crate::catalog::definitions::Definition;
 use crate::catalog::definitions::connectors::tables_topic;
@@ -43,65 +43,35 @@ enum System {
     Iceberg,
 }
 
-/// The parts of a URL. A reference to a secret stays as it is, because the worker resolves it.
-struct Url {
-    user: String,
-    password: String,
-    host: String,
-    port: String,
-    database: String,
-    parameters: Vec<(String, String)>,
-}
-
-impl Url {
-    fn take(options: &mut WithOptions, system: System) -> Result<Self, SqlError> {
-        let (example, schemes, port) = match system {
-            System::Postgres => (POSTGRES_URL, ["postgres", "postgresql"], "5432"),
-            _ => (MYSQL_URL, ["mysql", "mariadb"], "3306"),
-        };
-        let text = options.require("url", example)?;
-        Self::parse(&text, schemes, port).ok_or_else(|| {
-            SqlError::new("the url needs a user, a host and a database").hint(format!(
-                "for example: {example}; the password can be ${{env:NAME}}"
-            ))
-        })
+/// Adds the options for the URL. Call it after `connector.class` is set.
+fn add_url(
+    own: &mut Properties,
+    options: &mut WithOptions,
+    system: System,
+) -> Result<(), SqlError> {
+    let example = match system {
+        System::Postgres => POSTGRES_URL,
+        _ => MYSQL_URL,
+    };
+    let text = options.require("url", example)?;
+    if placeholders(&text).any(|it| it.text == text) {
+        own.insert(DATABASE_URL.to_owned(), text);
+        return Ok(());
     }
-
-    fn parse(text: &str, schemes: [&str; 2], usual_port: &str) -> Option<Self> {
-        let decoded = |part: &str| percent_decode_str(part).decode_utf8_lossy().into_owned();
-        let (_, rest) = text
-            .split_once("://")
-            .filter(|it| schemes.contains(&it.0))?;
-        let (login, rest) = rest.rsplit_once('@')?;
-        let (user, password) = split_outside(login, ':');
-        let (rest, query) = split_outside(rest, '?');
-        let (address, database) = split_outside(rest, '/');
-        let (host, port) = match address.strip_prefix('[') {
-            Some(rest) => rest
-                .split_once(']')
-                .map(|it| (it.0, it.1.trim_start_matches(':')))?,
-            None => split_outside(address, ':'),
-        };
-        let pairs = query.split_terminator('&').map(|it| split_outside(it, '='));
-        [user, host, database]
-            .iter()
-            .all(|it| !it.is_empty())
-            .then(|| Self {
-                user: decoded(user),
-                password: decoded(password),
-                host: decoded(host),
-                port: if port.is_empty() { usual_port } else { port }.to_owned(),
-                database: decoded(database),
-                parameters: pairs.map(|it| (decoded(it.0), decoded(it.1))).collect(),
-            })
-    }
-}
-
-/// Splits at the first separator that isn't inside a reference such as `${env:NAME}`.
-fn split_outside(text: &str, separator: char) -> (&str, &str) {
-    let is_outside = |(at, _): &(usize, &str)| text[..*at].rfind("${") <= text[..*at].rfind('}');
-    let found = text.match_indices(separator).find(is_outside);
-    found.map_or((text, ""), |(at, _)| (&text[..at], &text[at + 1..]))
+    let found = url_options(&text, &own["connector.class"]).and_then(|found| {
+        let url = found.get("connection.url");
+        let fits =
+            |url: &String| url.starts_with("jdbc:postgresql:") == (system == System::Postgres);
+        url.is_none_or(fits)
+            .then_some(found)
+            .ok_or(UrlError::Incomplete)
+    });
+    own.extend(found.map_err(|error| {
+        SqlError::new(error.to_string()).hint(format!(
+            "for example: {example}; the password or the whole url can be ${{env:NAME}}"
+        ))
+    })?);
+    Ok(())
 }
 
 fn add(properties: &mut Properties, pairs: &[(&str, &str)]) {
@@ -149,24 +119,19 @@ fn source(
         ("mariadb-cdc", System::MariaDb),
     ];
     let system = options.require_choice("connector", &systems)?;
-    let url = Url::take(options, system)?;
     add(own, &SOURCE);
-    let login = [
-        ("database.hostname", &*url.host),
-        ("database.port", &url.port),
-        ("database.user", &url.user),
-        ("database.password", &url.password),
-        ("topic.prefix", name),
-        ("tables.topic", &tables_topic(name)),
-    ];
-    add(own, &login);
+    add(
+        own,
+        &[
+            ("topic.prefix", name),
+            ("tables.topic", &tables_topic(name)),
+        ],
+    );
     // The number keeps it apart from the sources of other clusters, and from a dropped one.
     let slot = format!("mainstem_{name:.30}_{number}");
-    let database = format!("^{}$", url.database.replace('$', "[$]"));
     let specific: &[(&str, &str)] = match system {
         System::Postgres => &[
             ("connector.class", "postgres-source"),
-            ("database.dbname", &url.database),
             ("topic.default.schema", "public"),
             ("slot.name", &slot),
             ("publication.name", &slot),
@@ -176,25 +141,12 @@ fn source(
         ],
         _ => &[
             ("connector.class", "mysql-source"),
-            ("database.include.list", &database),
-            ("topic.default.schema", &url.database),
             ("include.schema.changes", "false"),
             ("bigint.unsigned.handling.mode", "precise"),
         ],
     };
     add(own, specific);
-    for (name, value) in url.parameters {
-        let name = match (&*name.to_lowercase().replace('-', ""), system) {
-            ("sslmode", System::Mysql | System::MariaDb) => "ssl.mode".to_owned(),
-            (name @ ("sslmode" | "sslrootcert" | "sslcert" | "sslkey"), _) => name.to_owned(),
-            _ => {
-                let error = SqlError::new(format!("the url has the unknown parameter {name:?}"));
-                return Err(error.hint("use sslmode, sslrootcert, sslcert or sslkey"));
-            }
-        };
-        own.insert(format!("database.{name}"), value);
-    }
-    Ok(())
+    add_url(own, options, system)
 }
 
 fn sink(
@@ -242,12 +194,6 @@ fn sink(
         add(own, &lake);
         return Ok(());
     }
-    if system == System::Sqlite {
-        let url = format!("jdbc:sqlite:{}", local(options.require("path", "copy.db")?));
-        add(own, &[("connection.url", &url)]);
-    } else {
-        jdbc_login(own, Url::take(options, system)?, system);
-    }
     let tables = [
         ("connector.class", "jdbc-sink"),
         ("mainstem.sql.source", source),
@@ -268,57 +214,10 @@ fn sink(
         ("transforms.schema.replacement", "$1__$2"),
     ];
     add(own, &tables);
-    Ok(())
-}
-
-fn jdbc_login(own: &mut Properties, url: Url, system: System) {
-    let scheme = if system == System::Postgres {
-        "postgresql"
-    } else {
-        "mysql"
-    };
-    let (open, close) = if url.host.contains("::") {
-        ("[", "]")
-    } else {
-        ("", "")
-    };
-    let jdbc = format!(
-        "jdbc:{scheme}://{open}{}{close}:{}/{}",
-        url.host, url.port, url.database
-    );
-    let login = [
-        ("connection.url", &*jdbc),
-        ("connection.user", &url.user),
-        ("connection.password", &url.password),
-    ];
-    add(own, &login);
-    own.extend((url.parameters.into_iter()).map(|it| (format!("connection.{}", it.0), it.1)));
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_url_keeps_its_references_to_secrets() {
-        for (text, wanted) in [
-            ("postgres://a@h/d", Some("a||h|5432|d")),
-            (
-                "postgresql://a%40b:p%2F@ss@[::1]:7/d?x=1",
-                Some("a@b|p/@ss|::1|7|d"),
-            ),
-            (
-                "postgres://${env:U}:${file:/a/b:k}@${env:H}:${env:P}/d",
-                Some("${env:U}|${file:/a/b:k}|${env:H}|${env:P}|d"),
-            ),
-            ("postgres://h/d", None),
-            ("postgres://a@h", None),
-            ("mysql://a@h/d", None),
-            ("${env:URL}", None),
-        ] {
-            let url = Url::parse(text, ["postgres", "postgresql"], "5432");
-            let parts = url.map(|it| [it.user, it.password, it.host, it.port, it.database]);
-            assert_eq!(parts.map(|it| it.join("|")).as_deref(), wanted, "{text}");
-        }
+    if system != System::Sqlite {
+        return add_url(own, options, system);
     }
+    let url = format!("jdbc:sqlite:{}", local(options.require("path", "copy.db")?));
+    add(own, &[("connection.url", &url)]);
+    Ok(())
 }
