@@ -1,5 +1,7 @@
 """Capture never harms the application's database, and one table never stops the others. The database's own queries are the judge."""
 
+import contextlib
+import sqlite3
 import time
 
 import pytest
@@ -111,3 +113,35 @@ def test_the_setup_steps_fit_the_hosting_service(postgres, node):
     postgres.sql("CREATE ROLE rds_replication; CREATE USER app PASSWORD 'secret'")
     create = source(postgres, url=f"postgres://app:secret@127.0.0.1:{postgres.port}/postgres")
     assert "GRANT rds_replication TO app;" in node.refusal("sql", "-e", create)
+
+
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_tables_with_alike_names_stay_apart(request, node, eventually, kind):
+    server, copy = request.getfixturevalue(kind), DIR / f"alike-{kind}.db"
+    names = {"postgres": ['"User"', "sales.orders", '"user"', "sales_orders", "sales__orders"], "mariadb": ["`User`", "`user`", "`USER`"]}[kind]
+
+    def create(at):
+        migrate(server, f"CREATE TABLE {names[at]} (id int PRIMARY KEY, n int); INSERT INTO {names[at]} VALUES (1, {at})")
+
+    def copied():
+        with contextlib.closing(sqlite3.connect(copy, timeout=60)) as file:
+            tables = file.execute("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'mainstem%'").fetchall()
+            return sorted(n for (table,) in tables for (n,) in file.execute(f'SELECT n FROM "{table}"'))
+
+    server.sql("CREATE SCHEMA sales")
+    for at in range(len(names) - 1):
+        create(at)
+    node.sql(f"{source(server, kind)}; CREATE SINK copy FROM shop WITH (connector = 'sqlite', path = '{copy}')")
+    create(len(names) - 1)
+    eventually("a table for each", copied, list(range(len(names))))
+    node.restart()
+    # Only a repair finds the first statement.
+    migrate(server, "; ".join(f"TRUNCATE {name}; INSERT INTO {name} VALUES (2, {10 + at})" for at, name in enumerate(names)))
+    eventually("the same tables after a restart", copied, [10 + at for at in range(len(names))])
+
+
+def test_a_session_with_partial_rows_stops_no_table(mariadb, node, eventually):
+    migrate(mariadb, ACCOUNTS)
+    node.sql(source(mariadb, "mariadb"))
+    mariadb.sql("SET binlog_row_image = MINIMAL; UPDATE accounts SET n = 7; DELETE FROM accounts WHERE id = 1")
+    eventually("the repair", lambda: read(node, "SELECT * FROM shop.accounts"), ([(2, 7)], ""), seconds=90)

@@ -13,4 +13,5 @@ pub mod pieces;
 pub mod prints;
 pub mod rules;
 pub mod shape;
+pub mod topics;
 pub mod warnings;

@@ -16,7 +16,7 @@ pub struct Context {
     pub files: Files,
     /// True for a source whose offsets are from before a restore or a failover. The lost cluster may have confirmed later ones.
     pub is_recovered: bool,
-    /// For the sink of a whole database: the offsets of its source.
+    /// For the sink of a whole database: the offsets of its source. For the comparison of a source: its own.
     pub source_offsets: Vec<SourceOffset>,
 }
 

@@ -10,6 +10,7 @@ use regex::Regex;
 
 use super::lost_values::LostValues;
 use super::options::{DEFAULT_SCHEMA, SIGNAL_TABLE, TABLES_TOPIC, UNSUPPORTED};
+use super::topics::Topics;
 
 pub const TABLE_LIST: &str = "table.include.list";
 
@@ -31,6 +32,7 @@ pub struct Rules {
     /// See [`super::descriptions`].
     pub tables_topic: Option<Arc<str>>,
     pub lost_values: LostValues,
+    pub topics: Topics,
 }
 
 /// An include list or an exclude list.
@@ -63,6 +65,7 @@ impl Rules {
             heartbeat: (!heartbeat.is_zero()).then_some(heartbeat),
             lost_values: LostValues::new(tables_topic.clone()),
             tables_topic,
+            topics: Topics::default(),
         })
     }
 
@@ -129,7 +132,11 @@ impl Rules {
             false => &[&self.prefix, &schema, &table],
         };
         let topic = parts.join(self.config.text("topic.delimiter"));
-        topic.replace(|character| !is_topic_character(character), "_")
+        let topic = topic.replace(|character| !is_topic_character(character), "_");
+        match self.tables_topic {
+            Some(_) => self.topics.resolve(topic),
+            None => topic,
+        }
     }
 
     /// The indexes of the columns that `message.key.columns` names, in its order. `None` if it doesn't name the table.

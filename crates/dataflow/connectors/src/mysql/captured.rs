@@ -46,6 +46,7 @@ pub(super) async fn open(
     connector: &'static str,
 ) -> Result<Box<dyn Captured>, Error> {
     let settings = Settings::new(&context.config, connector)?;
+    (settings.rules.topics.load(&context.source_offsets)).map_err(Error::fatal)?;
     let login = settings.login(&context.files)?;
     let mut session = Session::open(&login).await?;
     let server = Server::inspect(&mut session, &settings).await?;

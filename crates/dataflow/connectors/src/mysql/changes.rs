@@ -208,7 +208,11 @@ impl<'a> Changes<'a> {
             }
             return Ok(());
         }
-        if !rows.is_whole {
+        if !rows.is_whole && self.settings.repairs_drift {
+            let cause = "a session changed it without binlog_row_image=FULL, or with binlog_row_value_options";
+            self.history.drift(&id, Drift::rows(cause));
+            return Ok(());
+        } else if !rows.is_whole {
             return Err(CaptureError::PartialRow(id));
         }
         let table = self.tables.get(self.settings, &self.history.catalog, &id)?;

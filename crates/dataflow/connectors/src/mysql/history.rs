@@ -160,6 +160,13 @@ impl History {
             .chain(self.progress.iter().map(|progress| &progress.table))
     }
 
+    /// The topics that exist, also those whose tables are gone.
+    pub fn topics(&self, settings: &Settings) -> Vec<String> {
+        let all = self.streamed().chain(&self.head.abandoned);
+        all.map(|id| settings.rules.topic(&id.database, &id.name))
+            .collect()
+    }
+
     pub fn follow(&mut self, id: &TableId) {
         self.progress.take_if(|progress| progress.table == *id);
         self.followed.insert(id.clone());

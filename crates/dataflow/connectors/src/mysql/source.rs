@@ -109,6 +109,7 @@ impl Capture {
     }
 
     async fn resume(&mut self, offsets: &[SourceOffset]) -> Result<()> {
+        self.settings.rules.topics.load(offsets)?;
         let stored = offsets
             .iter()
             .find(|stored| stored.partition == partition(&self.settings));
@@ -117,6 +118,7 @@ impl Capture {
             .transpose()?
             .flatten()
         else {
+            self.settings.rules.topics.assign_beside(Vec::new());
             return self.start_over().await;
         };
         self.position = position;
@@ -137,6 +139,7 @@ impl Capture {
                 .for_each(|id| history.follow(id));
             self.warnings.extend(["the definitions of the tables were read from the server. Changes from before a later ALTER TABLE may have wrong columns".to_owned()]);
         }
+        (settings.rules.topics).assign_beside(history.topics(settings));
         history.abandon_if(|id| !settings.captures(id));
         history.unverified = history.streamed().cloned().collect();
         self.attach().await
@@ -240,6 +243,7 @@ impl Capture {
             self.drift = drift;
             self.drifted = self.history.drifts(&self.settings);
         }
+        (batch.offsets).extend(self.settings.rules.topics.take_offsets());
         if self.origin.is_due(&self.settings.rules) {
             batch.offsets.extend(self.origin_offsets().await?);
         }

@@ -39,6 +39,7 @@ struct Tables {
 
 pub(super) async fn open(context: Context) -> Result<Box<dyn Captured>, Error> {
     let settings = Settings::new(&context.config)?;
+    (settings.topics.load(&context.source_offsets)).map_err(Error::fatal)?;
     let mut session = Session::for_queries(&settings.login(&context.files)?).await?;
     let millis = CHUNK_TIMEOUT.as_millis();
     session

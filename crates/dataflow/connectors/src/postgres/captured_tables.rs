@@ -267,6 +267,11 @@ impl CapturedTables {
         entries.map(|(topic, entry)| (topic, &entry.facts))
     }
 
+    /// The topics that exist, also those whose tables are gone.
+    pub fn topics(&self) -> Vec<String> {
+        self.entries.keys().cloned().collect()
+    }
+
     pub fn has_topic(&self, topic: &str) -> bool {
         self.entries.contains_key(topic)
     }

@@ -87,6 +87,8 @@ impl Capture {
             Some(_) => CapturedTables::from_offsets(&settings.prefix, offsets)?,
             None => CapturedTables::default(),
         };
+        settings.topics.load(offsets).map_err(Error::fatal)?;
+        settings.topics.assign_beside(captured_tables.topics());
         let login = settings.login(&context.files)?;
         let (incremental, drifted) = (
             Incremental::new(&settings, offsets)?,
@@ -254,7 +256,7 @@ impl Capture {
         let Self {
             settings, reader, ..
         } = self;
-        let mut offsets = Vec::new();
+        let mut offsets = settings.topics.take_offsets();
         if self.reported.as_ref() != Some(&reader.position) || self.origin.is_due(settings) {
             offsets.push(SourceOffset {
                 partition: partition(settings),

@@ -144,16 +144,8 @@ impl Comparison {
             }),
             FarEnd::Captured(open) => {
                 check_followable(plan)?;
-                Box::new(
-                    source::SourceEnds::new(
-                        self,
-                        open(context).await?,
-                        stages,
-                        (cluster.clone(), id),
-                        altered,
-                    )
-                    .await?,
-                )
+                let (tables, repairer) = ((open, context), (cluster.clone(), id));
+                Box::new(source::SourceEnds::new(self, tables, stages, repairer, altered).await?)
             }
         };
         let context = reconcile::ReconcileContext {

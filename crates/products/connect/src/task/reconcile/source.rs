@@ -10,7 +10,7 @@ use mainstem_client::{
 };
 use mainstem_jobs::reconcile::{Flow, REPAIR_HEADER, ReconcileEnds};
 use mainstem_plugin::{
-    self as plugin, BadRecord, Captured, Error, Keys, Part, Pending, RowFingerprint,
+    self as plugin, BadRecord, Captured, Context, Error, Keys, Part, Pending, RowFingerprint,
     RowFingerprints, SavedRows, Unchecked,
 };
 use mainstem_protocol::Str;
@@ -24,6 +24,8 @@ use crate::topics::offsets::Offsets;
 const EXPLICIT_NULL: u32 = u32::MAX;
 /// The cell of a placeholder that must be replaced. No row of a table has it.
 const MISSING: u32 = u32::MAX - 1;
+
+type OpenTables = fn(Context) -> Pending<'static, Box<dyn Captured>>;
 
 pub(super) struct SourceEnds {
     tables: Box<dyn Captured>,
@@ -46,11 +48,18 @@ pub(super) struct SourceEnds {
 impl SourceEnds {
     pub(super) async fn new(
         of: &Comparison,
-        mut tables: Box<dyn Captured>,
+        (open, mut context): (OpenTables, Context),
         mut stages: Stages,
         repairer: (Cluster, String),
         altered: Vec<Str>,
     ) -> Result<Self, Error> {
+        let (cluster, topic) = (&of.topics.cluster, &of.topics.names.offsets);
+        let offsets = Follower::open(cluster, topic, Offsets::new(&of.name)).await;
+        let offsets = offsets.map_err(Error::retry)?;
+        let reached = offsets.reach(OffsetSpec::LastStable).await;
+        reached.map_err(Error::retry)?;
+        context.source_offsets = offsets.read(Offsets::all);
+        let mut tables = open(context).await?;
         if let Some(only) = &of.only {
             tables.retain(std::slice::from_ref(only));
         }
@@ -64,12 +73,6 @@ impl SourceEnds {
         let other_routes = others
             .map(|topic| route(topic.into()))
             .collect::<BTreeMap<_, _>>();
-        let offsets = Follower::open(
-            &of.topics.cluster,
-            &of.topics.names.offsets,
-            Offsets::new(&of.name),
-        )
-        .await;
         if all.is_empty() && tables.unchecked().is_empty() {
             return Err(Error::fatal("it captures no table"));
         }
@@ -79,7 +82,7 @@ impl SourceEnds {
             altered,
             needs_whole_rows: of.definition.properties.contains_key("tables.topic"),
             starts_late: all.iter().any(|(_, has_old_rows)| !has_old_rows),
-            offsets: offsets.map_err(Error::retry)?,
+            offsets,
             tables,
             stages,
             repairer,
