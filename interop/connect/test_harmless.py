@@ -1,11 +1,13 @@
 """Capture never harms the application's database, and one table never stops the others. The database's own queries are the judge."""
 
 import contextlib
+import re
 import sqlite3
 import time
 
 import pytest
-from harness import DIR, wait
+from harness import DIR, Postgres, wait
+from mysql_servers import MariaDb
 from test_migrations import LONG_TEXT, query
 from test_sources import migrate, read, source
 
@@ -145,3 +147,55 @@ def test_a_session_with_partial_rows_stops_no_table(mariadb, node, eventually):
     node.sql(source(mariadb, "mariadb"))
     mariadb.sql("SET binlog_row_image = MINIMAL; UPDATE accounts SET n = 7; DELETE FROM accounts WHERE id = 1")
     eventually("the repair", lambda: read(node, "SELECT * FROM shop.accounts"), ([(2, 7)], ""), seconds=90)
+
+
+TOTAL = "CREATE MATERIALIZED VIEW total AS SELECT count(*) AS c, sum(n) AS n FROM shop.accounts"
+
+
+def lose_log(server, kind):
+    if kind == "postgres":
+        wait("the end of the stream", lambda: not server.sql("SELECT 1 FROM pg_replication_slots WHERE active"))
+        server.sql("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")
+        return
+    needed = server.sql("SHOW BINARY LOGS")[-1][0]
+
+    def purge():
+        newest = server.sql("FLUSH BINARY LOGS; SHOW BINARY LOGS")[-1][0]
+        return server.sql(f"PURGE BINARY LOGS TO '{newest}'; SHOW BINARY LOGS")[0][0] > needed
+
+    wait("the purge", purge, pause=0.5)
+
+
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_a_lost_log_heals_with_its_deletes(request, node, eventually, kind):
+    server = request.getfixturevalue(kind)
+    migrate(server, ACCOUNTS)
+    node.sql(f"{source(server, kind)}; {TOTAL}; PAUSE shop")
+    migrate(server, "DELETE FROM accounts WHERE id = 1; UPDATE accounts SET n = 9")
+    lose_log(server, kind)
+    node.sql("RESUME shop")
+    eventually("the view", lambda: read(node, "SELECT * FROM total"), ([(1, 9)], ""), seconds=90)
+
+
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_a_source_changes_under_its_views_and_asks_before_it_takes_other_rows(request, node, eventually, kind):
+    def replace(url, option=""):
+        return source(server, kind, url).replace("CREATE", "CREATE OR REPLACE").removesuffix(")") + f"{option})"
+
+    # In MariaDB, only the same id shows at once that the other server will never have the transactions.
+    server = request.getfixturevalue(kind)
+    other = Postgres() if kind == "postgres" else MariaDb(f"server-id={server.port}")
+    request.addfinalizer(other.kill)
+    migrate(server, ACCOUNTS)
+    node.sql(f"{source(server, kind)}; {TOTAL}")
+    node.sql(replace(server.url().replace("127.0.0.1", "localhost"), ", heartbeat.interval.ms = 0"))
+    assert "keeps its old definition" in node.refusal("sql", "-e", replace(server.url().replace(server.PASSWORD, "wrong")))
+    migrate(server, "UPDATE accounts SET n = 1; UPDATE accounts SET n = 2")
+    eventually("the view", lambda: read(node, "SELECT * FROM total"), ([(2, 4)], ""), seconds=90)
+
+    migrate(other, "CREATE TABLE accounts (id int PRIMARY KEY, n int); INSERT INTO accounts VALUES (3, 30)")
+    server.kill()
+    option = re.search(r"snapshot.abandon.position = '.*?'", node.refusal("sql", "-e", replace(other.url())))[0]
+    assert read(node, "SELECT * FROM total")[0] == [(2, 4)]
+    node.sql(replace(other.url(), f", {option}"))
+    eventually("the other rows", lambda: read(node, "SELECT * FROM total"), ([(1, 30)], ""), seconds=90)

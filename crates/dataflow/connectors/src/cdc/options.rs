@@ -53,6 +53,11 @@ pub const SNAPSHOT_TABLES: OptionDef = OptionDef::optional(
     List,
     "Regular expressions for the captured tables to copy. The default is all.",
 );
+pub const ABANDONED: OptionDef = OptionDef::optional(
+    "snapshot.abandon.position",
+    String,
+    "Allows one new snapshot if the connector can't continue at this position, which its error names. Debezium doesn't have this option.",
+);
 pub const SKIPPED: OptionDef = OptionDef::new(
     "skipped.operations",
     List,

@@ -9,7 +9,7 @@ use mainstem_sinks::POSITION_TABLES;
 use regex::Regex;
 
 use super::lost_values::LostValues;
-use super::options::{DEFAULT_SCHEMA, SIGNAL_TABLE, TABLES_TOPIC, UNSUPPORTED};
+use super::options::{ABANDONED, DEFAULT_SCHEMA, SIGNAL_TABLE, TABLES_TOPIC, UNSUPPORTED};
 use super::topics::Topics;
 
 pub const TABLE_LIST: &str = "table.include.list";
@@ -111,6 +111,11 @@ impl Rules {
     /// The schema and the name of the signal table.
     pub fn signal_table(&self) -> Option<(&str, &str)> {
         self.config.text(SIGNAL_TABLE.name).split_once('.')
+    }
+
+    /// True if the user has confirmed that the rows of another database or history replace those up to this position.
+    pub fn abandons(&self, position: &str) -> bool {
+        self.config.get(ABANDONED.name) == Some(position)
     }
 
     pub fn skips(&self, operation: char) -> bool {

@@ -40,3 +40,10 @@ pub fn list(names: &[String]) -> String {
         more => format!("{} and {more} more", names[..LISTED_MAX].join(", ")),
     }
 }
+
+/// What a source of SQL advises if its database isn't provably the one whose rows it has.
+pub fn confirmation(position: &str) -> String {
+    format!(
+        "The source keeps its rows. To replace them with those of this database, run CREATE OR REPLACE SOURCE with the option snapshot.abandon.position = '{position}'"
+    )
+}

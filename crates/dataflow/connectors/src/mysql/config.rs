@@ -80,6 +80,7 @@ pub const OPTIONS: &[OptionDef] = &[
         "When to copy the existing rows.",
     ),
     shared::SNAPSHOT_TABLES,
+    shared::ABANDONED,
     OptionDef::new(
         "snapshot.locking.mode",
         Choice(&["minimal", "minimal_percona", "extended", "none"]),

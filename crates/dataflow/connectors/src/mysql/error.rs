@@ -9,6 +9,7 @@ use mainstem_sinks::SinkError;
 use super::ddl::{DdlError, TableId};
 use super::limits::PREPARED_BYTES_MAX;
 use super::table::TableError;
+use crate::cdc::warnings::confirmation;
 
 pub type Result<T, E = CaptureError> = std::result::Result<T, E>;
 
@@ -75,6 +76,10 @@ pub enum CaptureError {
         "the binlog no longer has the connector's position: {0}. To take a new snapshot, stop the connector, delete its offsets and resume it, or set snapshot.mode=when_needed"
     )]
     Lost(#[from] Loss),
+    #[error("can't continue: {loss}. {}", confirmation(.position))]
+    Unconfirmed { loss: Loss, position: String },
+    #[error("the source has the rows of the database {0}. For another one, create another source")]
+    OtherDatabase(String),
     #[error(
         "the binlog has an event of the unknown type {0}, which may hold changes. This version of the server isn't supported"
     )]

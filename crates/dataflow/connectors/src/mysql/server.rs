@@ -209,6 +209,13 @@ impl Server {
         loss.map_or(Ok(()), |loss| Err(loss.into()))
     }
 
+    /// True if the server has purged the file of this point, and so has gone on from there.
+    pub async fn has_purged(&self, session: &mut Session, point: &Point) -> Result<bool> {
+        let files = session.rows::<1>("SHOW BINARY LOGS").await?;
+        let needed = (point.file.len(), &*point.file);
+        Ok(files.iter().all(|[file]| (file.len(), &**file) > needed))
+    }
+
     /// The tables of the captured databases. An uncaptured one may be renamed to a captured one.
     pub async fn tables(
         &self,

@@ -80,6 +80,13 @@ impl Settings {
             && self.rules.captures(&id.database, &id.name)
     }
 
+    /// True if the connector takes a new snapshot after its binlog was purged, and then deletes the rows that are gone.
+    pub fn heals(&self) -> bool {
+        self.rules.tables_topic.is_some()
+            && self.repairs_drift
+            && self.snapshot == SnapshotMode::Initial
+    }
+
     pub fn captures_database(&self, name: &str) -> bool {
         !SYSTEM_DATABASES.contains(&name) && self.rules.schemas.allows(name)
     }

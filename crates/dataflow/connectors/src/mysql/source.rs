@@ -26,6 +26,7 @@ use crate::cdc::descriptions::{self, TableDescriptions};
 use crate::cdc::envelope;
 use crate::cdc::incremental::{Incremental, missing_table};
 use crate::cdc::limits::POLL_TIMEOUT;
+use crate::cdc::options::DEFAULT_SCHEMA;
 use crate::cdc::origin::Origin;
 use crate::cdc::warnings::{Warnings, list};
 
@@ -139,6 +140,17 @@ impl Capture {
                 .for_each(|id| history.follow(id));
             self.warnings.extend(["the definitions of the tables were read from the server. Changes from before a later ALTER TABLE may have wrong columns".to_owned()]);
         }
+        // The tables of another database would get the same topics.
+        if let Some(default) = settings.rules.config.get(DEFAULT_SCHEMA.name)
+            && settings.heals()
+            && let Some(id) = history.streamed().next()
+            && history.streamed().all(|id| {
+                !id.database.eq_ignore_ascii_case(default)
+                    && !settings.captures_database(&id.database)
+            })
+        {
+            return Err(CaptureError::OtherDatabase(id.database.clone()));
+        }
         (settings.rules.topics).assign_beside(history.topics(settings));
         history.abandon_if(|id| !settings.captures(id));
         history.unverified = history.streamed().cloned().collect();
@@ -203,13 +215,29 @@ impl Capture {
     }
 
     async fn recover(&mut self, error: CaptureError) -> Result<()> {
-        match (error, self.settings.snapshot) {
-            (CaptureError::Lost(loss), SnapshotMode::WhenNeeded | SnapshotMode::Always) => {
-                self.warnings.extend([format!("the tables were copied again, because the binlog no longer had the position: {loss}")]);
-                self.start_over().await
+        let CaptureError::Lost(loss) = error else {
+            return Err(error);
+        };
+        let (settings, start) = (&self.settings, self.position.start());
+        let position = format!("{}:{}", start.file, start.pos);
+        if matches!(
+            settings.snapshot,
+            SnapshotMode::WhenNeeded | SnapshotMode::Always
+        ) {
+            self.warnings.extend([format!("the tables were copied again, because the binlog no longer had the position: {loss}")]);
+        } else if !settings.rules.abandons(&position) {
+            if !settings.heals() {
+                return Err(loss.into());
             }
-            (error, _) => Err(error),
+            // The server refuses a position only after we have found that it has all our transactions.
+            if !matches!(loss, Loss::Refused(_))
+                || !self.server.has_purged(&mut self.queries, start).await?
+            {
+                return Err(CaptureError::Unconfirmed { loss, position });
+            }
         }
+        tracing::warn!(%loss, "taking a new snapshot");
+        self.start_over().await
     }
 
     async fn next_batch(&mut self) -> Result<Batch> {

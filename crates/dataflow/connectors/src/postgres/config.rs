@@ -117,6 +117,7 @@ pub const OPTIONS: &[OptionDef] = &[
         "When to copy the existing rows.",
     ),
     options::SNAPSHOT_TABLES,
+    options::ABANDONED,
     options::SKIPPED,
     options::DRIFT_IGNORED,
     options::TOMBSTONES,

@@ -7,7 +7,7 @@ use pgwire_replication::{Lsn, PgWireError};
 use super::identity::ReplicaIdentityError;
 use super::limits::MESSAGE_BYTES_MAX;
 use crate::cdc::shape::SharedField;
-use crate::cdc::warnings::list;
+use crate::cdc::warnings::{confirmation, list};
 
 pub type Result<T, E = CaptureError> = std::result::Result<T, E>;
 
@@ -107,6 +107,8 @@ pub enum CaptureError {
     ForeignSlot(String),
     #[error("can't continue with the replication slot {slot}: {gap}. {START_OVER}")]
     Gap { slot: String, gap: Gap },
+    #[error("can't continue: {cause}. {}", confirmation(.position))]
+    Unconfirmed { cause: String, position: String },
     #[error("the stored offset has no valid {0}. {START_OVER}")]
     BadOffset(&'static str),
     #[error(

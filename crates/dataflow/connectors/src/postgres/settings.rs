@@ -115,6 +115,11 @@ impl Settings {
         })
     }
 
+    /// True if the connector takes a new snapshot after the loss of its slot, and then deletes the rows that are gone.
+    pub fn heals(&self) -> bool {
+        self.tables_topic.is_some() && self.repairs_drift && self.snapshot == SnapshotMode::Initial
+    }
+
     /// True for a source of SQL. No other connector uses its publication.
     pub fn owns_publication(&self) -> bool {
         self.tables_topic.is_some()

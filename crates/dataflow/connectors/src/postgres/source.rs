@@ -512,7 +512,16 @@ impl Reader {
             // The slot was idle during the copy, so it is checked again.
             (None, None) => {
                 let mut replication = Session::for_replication(&self.login).await?;
-                startup::check_slot(&mut replication, events.settings, position).await?;
+                match startup::check_slot(&mut replication, events.settings, position).await {
+                    Err(CaptureError::Gap { .. }) if events.settings.heals() => {
+                        let stored = position.clone();
+                        return self
+                            .begin(events.settings, Some(stored))
+                            .await
+                            .map(|()| false);
+                    }
+                    checked => checked?,
+                }
                 self.stream =
                     Some(Stream::start(replication, events.settings, position.lsn, None).await?);
             }

@@ -1,6 +1,7 @@
 //! Checks the server, prepares publication and slot, and decides where to start.
 //!
-//! Invariant: a stored position is given up only if `snapshot.mode` asks for that, or if the cluster was recovered and repairs its topics.
+//! Invariant: a stored position is given up only if `snapshot.mode` or the user asks for that, or if the topics are repaired afterwards. Without
+//! being asked, the connector replaces its rows only with those of the same database and history.
 
 use mainstem_plugin::Config;
 use pgwire_replication::Lsn;
@@ -123,7 +124,32 @@ async fn resume(
                 .is_none_or(|known| known == oid)
     };
     let found = publication::oid(session, settings).await?;
-    let error = match position.check(available) {
+    let checked = position.check(available);
+    // No other database of this server has a publication with that oid, not even a restored dump.
+    let is_same_database = found.is_some()
+        && captured_tables
+            .publication()
+            .is_none_or(|known| Some(known) == found);
+    let cause = match &checked {
+        Err(gap @ (Gap::OtherServer { .. } | Gap::OtherHistory(_))) => Some(gap.to_string()),
+        _ if is_same_database => None,
+        _ => Some(
+            "this is another or a restored database, or its publication was dropped".to_owned(),
+        ),
+    };
+    let stored = position.lsn.to_string();
+    let heals = settings.heals();
+    if let Some(cause) = cause
+        .clone()
+        .filter(|_| heals && !settings.abandons(&stored))
+    {
+        return Err(CaptureError::Unconfirmed {
+            cause,
+            position: stored,
+        });
+    }
+    let is_usable = |oid| is_usable(oid) && !(heals && cause.is_some());
+    let error = match checked {
         Ok(()) if found.is_some_and(is_usable) => return Ok(Some(position)),
         Err(Gap::SlotAhead { .. }) if settings.is_recovered && found.is_some_and(is_usable) => {
             captured_tables.note_recovery();
@@ -135,11 +161,11 @@ async fn resume(
             gap,
         },
     };
-    if !may_start_over {
+    if !may_start_over && !heals && !settings.abandons(&stored) {
         return Err(error);
     }
     captured_tables.interrupt();
-    tracing::warn!(%error, "taking a new snapshot, as snapshot.mode demands");
+    tracing::warn!(%error, "taking a new snapshot");
     Ok(None)
 }
 

@@ -82,10 +82,6 @@ pub(super) fn replace(
             .at(start));
     }
     let (statement, rest) = (create(input, add)?, since(start, input));
-    if let Statement::CreateCapture { .. } = statement {
-        let error = SqlError::new("the SOURCE of a database can't be replaced");
-        return Err(error.hint("DROP it and CREATE it again").at(start));
-    }
     if input.modifiers.if_not_exists {
         return Err(SqlError::new("OR REPLACE and IF NOT EXISTS exclude each other").at(place));
     }

@@ -21,6 +21,9 @@ use crate::limits::{CONNECTOR_NAME_MAX, CONNECTOR_RETRIES, CONNECTOR_WAIT, FIRST
 
 const NO_WORKER: &str = "a node runs it unless it has --connect off, and a worker if it has --connect HOST:PORT; see SHOW JOBS";
 
+/// The options that the offsets and the topics of a source depend on.
+const FIXED: [&str; 3] = ["connector.class", "topic.prefix", "tables.topic"];
+
 impl Session {
     /// `None` if the statement isn't about a connector.
     pub(super) async fn run_for_connector(
@@ -28,6 +31,10 @@ impl Session {
         statement: &Statement,
         text: &str,
     ) -> Result<Option<StatementResult>, SqlError> {
+        let (statement, text, replaces) = match statement {
+            Statement::Replace { create, .. } => (&create.statement, &*create.text, true),
+            other => (other, text, false),
+        };
         let (Statement::CreateCapture { name: subject, .. }
         | Statement::CreateSink { from: subject, .. }
         | Statement::Drop { name: subject, .. }
@@ -42,6 +49,11 @@ impl Session {
         }
         require_admin(&self.rights, PermissionError::Database)?;
         let done = match (statement, found) {
+            (Statement::CreateCapture { name, .. }, Some(old))
+                if replaces && old.kind() == ObjectKind::Source && !old.is_dropped_connector() =>
+            {
+                self.replace_source(&name.text, old, text).await
+            }
             (Statement::CreateCapture { name, .. }, _) => {
                 self.create_connector(name, None, text).await
             }
@@ -130,6 +142,56 @@ impl Session {
         if from.is_none() {
             line += &self.summary(name, report.snapshot).await?;
         }
+        if hide_sure_passwords(text) != text {
+            line = format!("{line}\n{STORED_PASSWORD}");
+        }
+        Ok(line)
+    }
+
+    /// The source keeps its offsets, and so its topics and their readers. If it fails at once, it gets its old statement back.
+    async fn replace_source(
+        &mut self,
+        name: &str,
+        old: &Definition,
+        text: &str,
+    ) -> Result<String, SqlError> {
+        if same_text(&old.statement, text) {
+            return Ok(format!("{name} is unchanged"));
+        }
+        let new = Definition {
+            statement: text.to_owned(),
+            ..old.clone()
+        };
+        let (before, after) = (properties(name, old)?, properties(name, &new)?);
+        if let Some(option) = FIXED.iter().find(|it| before.get(**it) != after.get(**it)) {
+            let error = SqlError::new(format!("the {option} of {name} can't be changed"));
+            return Err(error.hint("create another source"));
+        }
+        self.change_connector(name, &|it| text.clone_into(&mut it.statement))
+            .await?;
+        self.audit("sql.replace", name, Some(&old.statement), Some(text));
+        let no_worker = || {
+            SqlError::new(format!(
+                "{name} is changed, but no worker has started it yet"
+            ))
+            .hint(NO_WORKER)
+        };
+        let report = self
+            .await_connector(name, true)
+            .await?
+            .ok_or_else(no_worker)?;
+        if let (JobState::Failed | JobState::Retrying, Some(cause)) =
+            (report.state, &report.problem)
+        {
+            self.change_connector(name, &|it| it.statement.clone_from(&old.statement))
+                .await?;
+            self.audit("sql.replace", name, Some(text), Some(&old.statement));
+            return Err(SqlError::new(format!(
+                "{name} keeps its old definition, because the new one has failed: {cause}"
+            )));
+        }
+        self.warnings.extend(report.problem);
+        let mut line = format!("replaced {name}");
         if hide_sure_passwords(text) != text {
             line = format!("{line}\n{STORED_PASSWORD}");
         }
@@ -241,9 +303,13 @@ fn creation(
             return Ok(None);
         }
         let error = SqlError::new(format!("\"{name}\" exists with another definition"));
-        return Err(error
-            .of(ErrorClass::TableExists)
-            .hint(format!("DROP {} {name} first", old.kind())));
+        let hint = match old.kind() {
+            ObjectKind::Source if new.kind() == old.kind() && !old.is_dropped_connector() => {
+                "to change it, write CREATE OR REPLACE".to_owned()
+            }
+            kind => format!("DROP {kind} {name} first"),
+        };
+        return Err(error.of(ErrorClass::TableExists).hint(hint));
     }
     if all.get(name).is_some() || all.asides.contains_key(name) || SCHEMAS.contains(&name) {
         let name = name.to_owned();
