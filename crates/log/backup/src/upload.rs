@@ -104,13 +104,14 @@ impl Upload<'_> {
             && head.bytes > 2 * self.cut.bytes + COMPACTED_SLACK_BYTES;
         let is_spoiled = next.lost_below.take() > Some(local.start) || has_diverged;
         let must_rewind = is_spoiled || is_bloated;
-        let must_unpack = head.is_packed() && self.is_quiet(head);
+        let must_unpack = head.is_packed() && (next.is_tiered || self.is_quiet(head));
         if !must_rewind && !must_unpack && head.end == local.end && !self.has_expired(&next) {
             *head = next;
             return Ok(());
         }
         let mut writer = Writer::new(self.key_prefix.clone(), self.stamp);
-        if !must_unpack {
+        // Fetches from the tier need an object for each remote segment.
+        if !next.is_tiered && !must_unpack {
             writer = writer.packing();
         }
         let mut list = self.open(&mut next, must_rewind).await?;

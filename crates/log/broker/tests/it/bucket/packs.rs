@@ -66,26 +66,26 @@ pub(super) fn trickle(wire: &mut Wire, partitions: i32, text: &str) {
 
 /// The batches with records in each partition of that topic.
 fn contents(wire: &mut Wire, partitions: i32) -> Vec<Bytes> {
-    // A response doesn't wait for the tier if it has other records.
-    let found = (0..partitions).map(|partition| {
-        let mut request = FetchRequest {
-            min_bytes: 1,
-            ..fetch_request(0, 60_000)
-        };
-        let topic = &mut request.topics[0];
-        (topic.topic, topic.partitions[0].partition) = ("slow".into(), partition);
-        wire.ask(12, &request)
-            .responses
-            .remove(0)
-            .partitions
-            .remove(0)
-    });
-    let all = Vec::from_iter(found.flat_map(|data| {
-        let bytes = data.records.unwrap().into_memory().unwrap();
-        let all = batches(&bytes).map(Result::unwrap);
-        let kept = all.filter(|it| !it.0.attributes.is_control());
-        Vec::from_iter(kept.map(|it| it.1))
-    }));
+    // A response may have only a part of the tier, so each partition is read to its end.
+    let mut all = Vec::new();
+    for partition in 0..partitions {
+        let (mut from, mut end) = (0, 1);
+        while from < end {
+            let mut request = fetch_request(from, 60_000);
+            request.min_bytes = 1;
+            let topic = &mut request.topics[0];
+            (topic.topic, topic.partitions[0].partition) = ("slow".into(), partition);
+            let mut response = wire.ask(12, &request).responses.remove(0);
+            let data = response.partitions.remove(0);
+            assert_eq!(data.error_code, 0);
+            end = data.high_watermark;
+            let bytes = data.records.unwrap().into_memory().unwrap();
+            for (header, batch) in batches(&bytes).map(Result::unwrap) {
+                from = header.next_offset();
+                all.extend((!header.attributes.is_control()).then_some(batch));
+            }
+        }
+    }
     assert!(all.len() >= usize::try_from(partitions).unwrap());
     all
 }
@@ -134,7 +134,7 @@ fn a_thousand_slow_partitions_need_a_tenth_of_six_requests_each() {
 }
 
 #[test]
-fn tiered_partitions_share_a_pack_too() {
+fn tiered_partitions_share_no_pack() {
     let mut scene = stepped(&[]);
     topics(&mut scene.wire, &[("slow", MANY)]);
     set_config(&mut scene.wire, "slow", "remote.storage.enable", "true");
@@ -142,7 +142,7 @@ fn tiered_partitions_share_a_pack_too() {
         trickle(&mut scene.wire, MANY, text);
         round(&scene.store, |_, _| None);
     }
-    assert_eq!(keys(&scene.store, ".pack").len(), 2);
+    assert!(keys(&scene.store, ".pack").is_empty());
     check_restore(scene, MANY);
 }
 
