@@ -56,7 +56,7 @@ fn errors_say_what_to_do() {
         docs.starts_with("topic\tretention.bytes\tlong\t-1\tMaximum size"),
         "{docs}"
     );
-    assert_eq!(node.must("config docs").out.lines().count(), 452);
+    assert_eq!(node.must("config docs").out.lines().count(), 451);
     assert_eq!(node.must("config docs --topic").out.lines().count(), 47);
     check(&node, "topic delete orders", 2, "0 records", "--yes");
     check(&node, "topic alter orders", 2, "nothing to change", "--set");

@@ -142,8 +142,12 @@ impl Cluster {
             let response = self.ask_leader(topic, partition_index, request).await?;
             let result = response.topics.first().and_then(|it| it.partitions.first());
             let code = result.map_or(ErrorCode::UnknownServerError.code(), |it| it.error_code);
-            check(&format!("{topic}-{partition_index}"), code, None)
-                .inspect_err(|_| self.forget(topic))
+            check(
+                RequestSubject::partition(&topic, partition_index),
+                code,
+                None,
+            )
+            .inspect_err(|_| self.forget(topic))
         };
         retry(self.deadline(), attempt).await
     }

@@ -188,7 +188,7 @@ impl Cluster {
             return Box::pin(self.describe_newer_group(group)).await;
         }
         let message = found.error_message.as_ref();
-        check(&format!("group {group}"), found.error_code, message)?;
+        check(format!("group {group}"), found.error_code, message)?;
         Ok(Some(GroupDetail {
             group: group.to_owned(),
             kind: GroupKind::Classic,
@@ -257,7 +257,7 @@ impl Cluster {
             }
         };
         let (response, _) = self.ask_coordinator(group, request, code).await?;
-        check(&format!("group {group}"), code(&response), None)?;
+        check(format!("group {group}"), code(&response), None)?;
         let (mut committed, mut epochs) = (BTreeMap::new(), Epochs::new());
         for topic in response.topics {
             for partition in topic.partitions {
@@ -401,7 +401,7 @@ impl Cluster {
             codes.find(|code| *code != 0).unwrap_or(0)
         };
         let (response, _) = self.ask_coordinator(&member.group, request, code).await?;
-        check(&format!("group {}", member.group), code(&response), None)
+        check(format!("group {}", member.group), code(&response), None)
     }
 
     /// Deletes a group and its offsets.
@@ -418,7 +418,7 @@ impl Cluster {
             })
             .await?;
         response.results.first().map_or(Ok(()), |result| {
-            check(&format!("group {group}"), result.error_code, None)
+            check(format!("group {group}"), result.error_code, None)
         })
     }
 }

@@ -79,7 +79,7 @@ fn detail(
     ) {
         return Ok(None);
     }
-    check(&format!("group {group}"), code, message.as_ref())?;
+    check(format!("group {group}"), code, message.as_ref())?;
     Ok(Some(GroupDetail {
         group: group.to_owned(),
         kind: found.kind,

@@ -41,7 +41,7 @@ impl Cluster {
             .ask_coordinator(group, request, |it| describe_error(it).0)
             .await?;
         let (code, message) = describe_error(&response);
-        check(&format!("group {group}"), code, message)?;
+        check(format!("group {group}"), code, message)?;
         let known = |number: i64| (number >= 0).then_some(number);
         let mut offsets = BTreeMap::new();
         for topic in response.groups.iter().flat_map(|group| &group.topics) {
@@ -100,7 +100,7 @@ impl Cluster {
             .ask_coordinator(group, request, |it| alter_error(it).0)
             .await?;
         let (code, message) = alter_error(&response);
-        check(&format!("group {group}"), code, message)
+        check(format!("group {group}"), code, message)
     }
 }
 

@@ -118,7 +118,7 @@ impl Session {
         let response = self.ask(request, wait).await?;
         let message = response.error_message.as_ref();
         check(
-            &format!("group {}", self.group),
+            format!("group {}", self.group),
             response.error_code,
             message,
         )?;

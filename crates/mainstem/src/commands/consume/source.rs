@@ -65,8 +65,11 @@ impl Source {
     /// The end of the records that exist now. A commit returns before its records are visible, so this waits a little for open transactions.
     pub(super) async fn settled_ends(&self, global: &Global) -> Result<PartitionOffsets, Failure> {
         let mut ends = self.offsets(OffsetSpec::Latest).await?;
+        if self.isolation == Isolation::ReadUncommitted {
+            return Ok(ends);
+        }
         let deadline = Instant::now() + OPEN_TRANSACTION_WAIT;
-        while self.isolation == Isolation::ReadCommitted {
+        loop {
             let mut held = self.ends().await?;
             held.retain(|place, stable| ends.get(place).is_some_and(|end| *stable < *end));
             let Some(((_, partition), offset)) = held.first_key_value() else {

@@ -236,7 +236,7 @@ impl Heartbeats {
         };
         let (response, _) = self.coordinator.exchange(Terms::default(), request).await?;
         let message = response.error_message.as_ref();
-        check(&self.coordinator.name(), response.error_code, message)?;
+        check(self.coordinator.name(), response.error_code, message)?;
         let topics = response
             .assignment
             .map(|it| it.topic_partitions.into_iter());
@@ -270,7 +270,7 @@ impl Heartbeats {
         };
         let (response, _) = self.coordinator.exchange(Terms::default(), request).await?;
         let message = response.error_message.as_ref();
-        check(&self.coordinator.name(), response.error_code, message)?;
+        check(self.coordinator.name(), response.error_code, message)?;
         let topics = response
             .assignment
             .map(|it| it.topic_partitions.into_iter());

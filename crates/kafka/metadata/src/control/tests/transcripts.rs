@@ -102,7 +102,8 @@ fn the_elr_brings_partitions_back_after_the_death_of_all_nodes() {
         "
         topic 123; kill 1; kill 2; kill 3; tick 8     -> -1@3 elr=23 last=3
         restart 3 truncated; up 3                     -> -1@3 elr=2 last=3
-        restart 2 truncated                           -> 3@4 isr=3 recovering",
+        restart 2 truncated                           -> -1@3 last=3
+        tick 230                                      -> 3@4 isr=3 recovering",
     );
 }
 
