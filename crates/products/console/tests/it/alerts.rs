@@ -10,10 +10,10 @@ use crate::site::Site;
 
 const RULES: &str = "/api/alerts/rules";
 
-/// A site whose alerts don't depend on this machine's disk.
+/// A site whose alerts depend neither on this machine's disk nor on its speed. At the start, one lookup of a missing topic is a high rate of errors.
 async fn start() -> Site {
     let site = Site::start().await;
-    for name in ["disk-filling", "disk-full"] {
+    for name in ["disk-filling", "disk-full", "request-errors"] {
         site.post(RULES, json!({"name": name, "enabled": false}))
             .await;
     }
