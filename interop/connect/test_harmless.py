@@ -1,6 +1,7 @@
 """Capture never harms the application's database, and one table never stops the others. The database's own queries are the judge."""
 
 import contextlib
+import json
 import re
 import sqlite3
 import time
@@ -31,6 +32,20 @@ def test_a_sink_refuses_the_tables_of_its_source(request, node, eventually, kind
     assert "positions" not in node.run("topic", "list")
 
 
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_a_sink_of_one_table_or_view_refuses_the_table_that_its_rows_come_from(request, node, eventually, kind):
+    server = request.getfixturevalue(kind)
+    migrate(server, f"{ACCOUNTS}; CREATE TABLE doubled (id int PRIMARY KEY, n int)")
+    node.sql(f"{source(server, kind)}; CREATE MATERIALIZED VIEW twice AS SELECT id, 2 * n + 1 AS n FROM shop.accounts")
+    one = f"CREATE SINK one FROM {{}} WITH (connector = '{kind}', url = '{server.url()}', table = '{{}}', existing.rows = 'keep')"
+    for rows in ("shop.accounts", "twice"):
+        assert "would overwrite" in node.refusal("sql", "--wait", "-e", one.format(rows, "accounts"))
+        node.sql("DROP SINK IF EXISTS one")
+    node.sql(one.format("twice", "doubled"))
+    eventually("another table", lambda: list(server.sql("SELECT sum(n) FROM doubled")), [(2,)])
+    assert list(server.sql("SELECT sum(n) FROM accounts")) == [(0,)]
+
+
 def test_a_source_leaves_out_its_own_copies(postgres, node, eventually):
     migrate(postgres, f"{ACCOUNTS}; CREATE SCHEMA copy")
     node.sql(f"{source(postgres)}; {sink('postgres', postgres.url() + '?currentSchema=copy')}")
@@ -48,7 +63,7 @@ def identities(postgres):
 
 
 def test_a_table_in_use_holds_back_neither_the_application_nor_other_tables(postgres, node, eventually):
-    migrate(postgres, f"{ACCOUNTS}; CREATE TABLE busy (id int PRIMARY KEY); INSERT INTO busy VALUES (1)")
+    migrate(postgres, f"{ACCOUNTS}; CREATE TABLE busy (id int PRIMARY KEY); INSERT INTO busy VALUES (1); ALTER TABLE busy REPLICA IDENTITY NOTHING")
     with postgres.connect() as reader, reader.transaction():
         reader.execute("SELECT * FROM busy")
         assert "busy: captured as soon as" in query(node, source(postgres))[1]
@@ -66,9 +81,10 @@ def test_a_table_in_use_holds_back_neither_the_application_nor_other_tables(post
 def test_drop_restores_only_the_identities_that_the_source_has_set(postgres, node):
     migrate(postgres, "; ".join(f"CREATE TABLE {it} (id int PRIMARY KEY, code int NOT NULL UNIQUE)" for it in ("plain", "whole", "indexed", "keyless")))
     migrate(postgres, "ALTER TABLE whole REPLICA IDENTITY FULL; ALTER TABLE indexed REPLICA IDENTITY USING INDEX indexed_code_key")
+    migrate(postgres, "ALTER TABLE keyless REPLICA IDENTITY NOTHING")
     before = identities(postgres)
     node.sql(source(postgres))
-    assert set(identities(postgres).values()) == {"f"}
+    assert identities(postgres) == {"plain": "d", "whole": "f", "indexed": "f", "keyless": "f"}
     postgres.sql("ALTER TABLE keyless DROP CONSTRAINT keyless_pkey")
     node.restart()
     node.sql("DROP SOURCE shop")
@@ -76,17 +92,82 @@ def test_drop_restores_only_the_identities_that_the_source_has_set(postgres, nod
     assert postgres.sql("SELECT (SELECT count(*) FROM pg_replication_slots), (SELECT count(*) FROM pg_publication)") == [(0, 0)]
 
 
-def test_a_new_partition_loses_no_update(postgres, node, eventually):
-    postgres.sql("CREATE TABLE a (id int PRIMARY KEY, n int, note text) PARTITION BY RANGE (id)")
+@pytest.mark.parametrize("identity", ["DEFAULT", "FULL"])
+def test_a_new_partition_loses_no_update(postgres, node, eventually, identity):
+    postgres.sql(f"CREATE TABLE a (id int PRIMARY KEY, n int, note text) PARTITION BY RANGE (id); ALTER TABLE a REPLICA IDENTITY {identity}")
     text = "SELECT sum(n) AS n, sum(length(note)) AS size FROM {}a"
     node.sql(f"{source(postgres)}; CREATE MATERIALIZED VIEW total AS {text.format('shop.')}")
-    # This is one transaction, so the update comes before the partition has its identity.
-    postgres.sql(f"CREATE TABLE a1 PARTITION OF a DEFAULT; INSERT INTO a VALUES (1, 1, {LONG_TEXT}); UPDATE a SET n = 5")
-    expected = postgres.sql(text.format(""))
-    eventually("the query", lambda: read(node, text.format("shop.")), (expected, ""), seconds=90)
-    # The view also warns, because the incomplete update stays in its DLQ.
-    eventually("the view", lambda: read(node, "SELECT * FROM total")[0], expected, seconds=90)
-    assert identities(postgres) == {"a": "f", "a1": "f"}
+    postgres.sql(f"CREATE TABLE a1 PARTITION OF a DEFAULT; INSERT INTO a VALUES (1, 1, {LONG_TEXT}), (2, 2, 'x'); UPDATE a SET n = 5; DELETE FROM a WHERE id = 2")
+    eventually("the view", lambda: read(node, "SELECT * FROM total"), (postgres.sql(text.format("")), ""), seconds=90)
+    assert [it["before"] for it in events(node, "a") if it["op"] == "d"] == [{"id": 2, "n": 5, "note": "x"}]
+    assert identities(postgres)["a1"] == "d"
+
+
+def events(node, table):
+    lines = node.run("consume", f"shop.{table}", "--until-end").splitlines()
+    return [json.loads(line)["payload"] for line in lines if line.startswith("{")]
+
+
+def test_events_are_those_of_a_full_identity(postgres, node, eventually):
+    """PostgreSQL sends the old rows and large values of `whole`. Those of `plain` come from the topic."""
+    columns = "id int PRIMARY KEY, n int NOT NULL, price numeric(9, 2), ratio float8, at timestamptz, note text, blob bytea, flags bool[], doc jsonb"
+    flags = "ARRAY(SELECT md5(g::text) < '8' FROM generate_series(1, 30000) g)"
+    row = f"1, 0.25, 'NaN', '2026-01-01', {LONG_TEXT}, ({LONG_TEXT})::bytea, {flags}, to_jsonb({LONG_TEXT})"
+
+    def both(*statements):
+        postgres.sql("; ".join(it.replace("$t", table) for table in ("plain", "whole") for it in statements))
+
+    def check():
+        total = "SELECT sum(n) FROM {}whole"
+        eventually("the changes", lambda: read(node, total.format("shop.")), (postgres.sql(total.format("")), ""))
+        plain, whole = ([(it["op"], it["before"], it["after"]) for it in events(node, table)] for table in ("plain", "whole"))
+        assert plain == whole
+
+    both(f"CREATE TABLE $t ({columns})", f"INSERT INTO $t SELECT generate_series(1, 3), {row}")
+    postgres.sql("ALTER TABLE whole REPLICA IDENTITY FULL")
+    node.sql(source(postgres))
+    both("UPDATE $t SET n = 2")
+    both(f"INSERT INTO $t VALUES (4, {row})", "UPDATE $t SET n = n + 1, price = NULL", "UPDATE $t SET id = id + 10 WHERE id > 2", "UPDATE $t SET id = 3 WHERE id = 14")
+    check()
+    node.restart()
+    both("ALTER TABLE $t ADD COLUMN added int", "UPDATE $t SET added = 1, n = 7", "DELETE FROM $t WHERE id = 1", "UPDATE $t SET note = 'short' WHERE id = 2")
+    check()
+    assert identities(postgres)["plain"] == "d"
+
+
+def test_a_large_value_without_a_last_version_is_repaired(postgres, node, eventually):
+    migrate(postgres, f"CREATE TABLE a (id int PRIMARY KEY, n int, note text); INSERT INTO a VALUES (1, 1, {LONG_TEXT})")
+    node.sql(source(postgres))
+    eventually("the snapshot", lambda: read(node, "SELECT n FROM shop.a"), ([(1,)], ""))
+    node.run("topic", "alter", "shop.a", "--set", "cleanup.policy=delete")
+    node.run("topic", "trim", "shop.a", "--all", "--yes")
+    text = "SELECT n, length(note) FROM {}a"
+    for n in (2, 3):
+        postgres.sql(f"UPDATE a SET n = {n}")
+        eventually("the row", lambda: read(node, text.format("shop.")), (postgres.sql(text.format("")), ""), seconds=90)
+    # The second update continues the row that the repair has written.
+    assert [(it["op"], it["before"] is not None) for it in events(node, "a")] == [("u", False), ("r", False), ("u", True)]
+
+
+def test_deleting_a_connector_frees_only_what_it_has_created(postgres, node):
+    def state():
+        return [sorted(it for (it,) in postgres.sql(sql)) for sql in ("SELECT slot_name FROM pg_replication_slots", "SELECT pubname FROM pg_publication")]
+
+    def run_and_delete(name):
+        options = {"hostname": "127.0.0.1", "port": postgres.port, "user": "postgres", "password": postgres.PASSWORD, "dbname": "postgres"}
+        options = {f"database.{key}": value for key, value in options.items()} | {"topic.prefix": name, "slot.name": name}
+        node.run("connector", "create", name, "connector.class=postgres-source", *(f"{key}={value}" for key, value in options.items()))
+        wait("its offsets", lambda: node.call("GET", f"/connectors/{name}/offsets")["offsets"])
+        node.run("connector", "delete", name, "--yes")
+
+    migrate(postgres, ACCOUNTS)
+    run_and_delete("own")
+    assert state() == [[], []]
+    postgres.sql("CREATE PUBLICATION dbz_publication FOR TABLE accounts")
+    postgres.sql("SELECT pg_create_logical_replication_slot('given', 'pgoutput')")
+    run_and_delete("given")
+    run_and_delete("other")
+    assert state() == [["given"], ["dbz_publication"]]
 
 
 def test_a_table_without_an_identity_leaves_the_publication_and_is_repaired(postgres, node, eventually):
@@ -109,6 +190,22 @@ def test_a_url_can_be_one_secret_with_the_parameters_of_other_drivers(request, n
     eventually("the copy", lambda: node.refusal("reconcile", "copy"), "")
     assert list(server.sql("SELECT count(*) FROM accounts", "copy")) == [(2,)]
     assert server.PASSWORD not in str(node.call("GET", "/connectors?expand=info"))
+
+
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_another_machine_needs_a_trusted_certificate_unless_the_url_says_otherwise(request, node, eventually, kind):
+    server = request.getfixturevalue(kind)
+    migrate(server, f"{ACCOUNTS}; CREATE DATABASE copy")
+    # This is the loopback address too, but only for the resolver.
+    url, copy = (it.replace("127.0.0.1", "127.1") for it in (server.url(), server.url("copy")))
+    plain = "?sslmode=" + {"postgres": "disable", "mariadb": "disabled"}[kind]
+    assert re.search(r"ssl\.?mode", node.refusal("sql", "-e", source(server, kind, url)))
+    node.sql(f"DROP SOURCE IF EXISTS shop; {source(server, kind, url + plain)}")
+    one = f"CREATE SINK one FROM shop.accounts WITH (connector = '{kind}', url = '{{}}')"
+    node.sql(one.format(copy))
+    wait("the refusal", lambda: "sslmode" in node.run("sql", "-e", "SHOW JOBS"))
+    node.sql(f"DROP SINK one; {one.format(copy + plain)}")
+    eventually("the copy", lambda: node.refusal("reconcile", "one"), "")
 
 
 def test_the_setup_steps_fit_the_hosting_service(postgres, node):

@@ -48,7 +48,7 @@ impl Databases {
         // For each connector: the bad records of its task, and the unresolved DLQ recordsed then.
         let mut letters = BTreeMap::<String, (u64, u64)>::default();
         loop {
-            let (offset, declared) = watch.declared()?;
+            let (offset, declared) = watch.declared().await?;
             let connectors = declared.iter().map(|it| (it.name.clone(), connector(it)));
             let kept = DeclaredConnectors {
                 declared_in: DeclaredIn::Sql,
@@ -118,6 +118,13 @@ impl Databases {
                 ..report
             };
         };
+        if declared.obstacle.is_some() {
+            return JobReport {
+                state: JobState::Failed,
+                problem: declared.obstacle.clone(),
+                ..report
+            };
+        }
         let name = &declared.name;
         let letters = (waiting > 0).then(|| {
             let cause = format!(

@@ -20,6 +20,7 @@ use mainstem_sql::{Files, Owners, Reports, Site, StateDisk, TopicWatch, WorkerOp
 use crate::catalog;
 use crate::contracts::RegistryChecker;
 use crate::error::PrepareError;
+use crate::holds::{self, HoldRequests, HoldService};
 use crate::ingest::Ingest;
 use crate::metrics;
 use crate::mirrors;
@@ -62,6 +63,7 @@ pub struct NodeProducts {
     requests: Option<ConsoleRequests>,
     catalog: Option<mainstem_catalog::CatalogRequests>,
     ingest: Ingest,
+    holds: (Arc<HoldRequests>, HoldService),
     reports: Reports,
     sockets: Sockets,
     psql: Socket,
@@ -79,7 +81,9 @@ pub struct NodeProducts {
 impl NodeProducts {
     pub fn prepare(options: NodeOptions, config: &NodeConfig) -> Result<Self, PrepareError> {
         let may_be_public = options.is_secured || options.is_test_container;
+        let (requests, service) = holds::channel(&options.services.topic_prefix);
         Ok(Self {
+            holds: (Arc::new(requests), service),
             is_test_container: options.is_test_container,
             alerts: options.alerts,
             requests: None,
@@ -125,6 +129,7 @@ impl NodeProducts {
         let metrics = Some(MoreMetrics(Arc::new(metrics)));
         NodeConfig {
             pages: Pages { router, metrics },
+            holds: Some(self.holds.0.clone()),
             ..config
         }
     }
@@ -223,6 +228,8 @@ impl NodeProducts {
         );
         self.started.get_or_init(|| parts);
         Ok(Running {
+            _holds: Some(self.holds.1.start(worker.cluster.clone())?),
+            _loads: Some(crate::loads::start(node, &worker)?),
             _mirrors: Some(mirroring),
             _directory: publish(node, &worker, &urls)?,
             urls,

@@ -12,6 +12,8 @@ pub struct Running {
     pub urls: Vec<(&'static str, String)>,
     /// One for each service that is off because its usual port is taken.
     pub warnings: Vec<String>,
+    pub(crate) _holds: Option<ServiceThread>,
+    pub(crate) _loads: Option<ServiceThread>,
     pub(crate) _mirrors: Option<ServiceThread>,
     pub(crate) _directory: Option<ServiceThread>,
     pub(crate) _ingest: Option<ServiceThread>,

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 use mainstem_broker::RunningNode;
 use mainstem_connect::{Connect, ConnectOptions, Variables};
-use mainstem_jobs::{ServicePriority, ServiceThread};
+use mainstem_jobs::{LocalMap, ServicePriority, ServiceThread};
 use mainstem_registry::Registry;
 use mainstem_sql::WorkerOptions;
 use mainstem_web::{ApiEndpoint, HttpAuthenticator};
@@ -188,6 +188,9 @@ impl Sockets {
             connectors: mainstem_connectors::CONNECTORS,
             extras: mainstem_connectors::extras,
             files: worker.files.clone(),
+            states: (worker.state_disk.directory.as_ref())
+                .filter(|_| worker.state_disk.bytes != Some(0))
+                .map(|it| LocalMap::space(it.join("sources"), worker.state_disk.bytes)),
             variables: services.variables.clone(),
             gate,
             is_on_node: node.is_some(),

@@ -63,6 +63,8 @@ impl WorkerProducts {
         Ok(Running {
             urls: self.urls(),
             warnings: Vec::new(),
+            _holds: None,
+            _loads: None,
             _mirrors: None,
             _directory: None,
             _ingest: None,

@@ -132,7 +132,7 @@ pub struct ProduceOptions {
     /// Leave out the first records, to continue after an error.
     #[arg(long, value_name = "COUNT")]
     pub(crate) skip_records: Option<u64>,
-    /// Don't check the files first. That is faster, but the records before a mistake are sent.
+    /// Don't check the files first. That is faster, but a mistake is found only while they are sent.
     #[arg(long, requires = "files")]
     pub no_check: bool,
     /// Send to this partition. Without it, the key decides.

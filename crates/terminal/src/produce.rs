@@ -15,6 +15,7 @@ mod replacement;
 mod size;
 mod source;
 pub mod topic;
+mod whole;
 
 use std::pin::Pin;
 use std::time::{Duration, Instant};
@@ -37,6 +38,8 @@ use outgoing::Outgoing;
 use replacement::Replacement;
 use size::SizeLimit;
 pub use source::{InputSource, progress};
+use whole::WholeInput;
+pub use whole::fits_one_batch;
 
 /// After this time without input, errors are reported, so that users who type see them at once.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -73,6 +76,12 @@ pub struct Sender<'a> {
     /// `None` until the topic exists. An input that is refused must not create it.
     producer: Option<Producer>,
     pub deliveries: Deliveries,
+    /// `Some` if the records are stored all or none.
+    whole: Option<WholeInput>,
+    /// True once the default retention of the topic was lifted, or that has failed.
+    is_kept: bool,
+    /// True if every input is a file.
+    has_files: bool,
     limit: SizeLimit,
     /// True if a compacted topic is replaced. Its broker would refuse a record without a key only after the deletion.
     needs_keys: bool,
@@ -119,6 +128,9 @@ impl<'a> Sender<'a> {
             warnings: 0,
             producer: None,
             deliveries: Deliveries::default(),
+            whole: None,
+            is_kept: false,
+            has_files: false,
             limit: SizeLimit::of_topic(&cluster, options, exists).await,
             needs_keys: exists
                 && options.replace
@@ -262,19 +274,42 @@ impl<'a> Sender<'a> {
         if self.replacement.is_some() {
             Box::pin(self.validate(ready, pass, checked.is_ok())).await?;
         } else if pass != Pass::Check && !ready.is_empty() {
-            self.hand_over(&ready).await?;
+            self.hand_over(ready).await?;
         }
         self.show_count();
         checked
     }
 
-    async fn hand_over(&mut self, records: &[InputRecord]) -> Result<(), TerminalError> {
+    async fn hand_over(&mut self, records: Vec<InputRecord>) -> Result<(), TerminalError> {
         if self.producer.is_none() {
             Box::pin(self.open_topic()).await?;
             // Only now are the limit and the partitions of a new topic known.
             records.iter().try_for_each(|it| self.check(it))?;
         }
-        self.produce(records).await
+        if self.has_files {
+            Box::pin(self.keep_records()).await;
+        }
+        match self.whole {
+            Some(_) => Box::pin(self.add_to_whole(records))
+                .await
+                .map_err(|error| self.failure(error)),
+            None => self.produce(&records).await,
+        }
+    }
+
+    /// Keeps the default retention from deleting what is loaded.
+    async fn keep_records(&mut self) {
+        if !std::mem::replace(&mut self.is_kept, true)
+            && let Some(warning) = topic::keep_forever(&self.cluster, &self.options.topic).await
+        {
+            self.warn(&warning);
+        }
+    }
+
+    fn producer_options(&self) -> ProducerOptions {
+        let mut settings = producer_options(self.timeout, self.options);
+        settings.batch_bytes = settings.batch_bytes.min(self.limit.batch_bytes);
+        settings
     }
 
     async fn produce(&mut self, records: &[InputRecord]) -> Result<(), TerminalError> {
@@ -292,17 +327,21 @@ impl<'a> Sender<'a> {
         let held = self.replace_topic().await?;
         let (cluster, options) = (&self.cluster, self.options);
         let tell = |text: &str| self.progress.suspend(|| (self.say)(text));
-        let count = topic::find_or_create(cluster, &options.topic, tell, tell).await?;
+        let count = topic::find_or_create(cluster, &options.topic, tell, |text| {
+            if !self.has_files {
+                tell(text);
+            }
+        })
+        .await?;
         chosen_partitions(&options.topic, count, options.partition)?;
         self.partitions = Some(count);
         if !self.limit.exists {
             self.limit = SizeLimit::of_topic(cluster, options, true).await;
         }
-        let mut settings = producer_options(self.timeout, options);
-        settings.batch_bytes = settings.batch_bytes.min(self.limit.batch_bytes);
-        self.producer = Some(Producer::new(cluster, settings));
-        for records in held.chunks(GROUP_PIECES) {
-            self.produce(records).await?;
+        self.producer = Some(Producer::new(cluster, self.producer_options()));
+        let mut held = held.into_iter();
+        while held.len() > 0 {
+            Box::pin(self.hand_over(held.by_ref().take(GROUP_PIECES).collect())).await?;
         }
         Ok(())
     }

@@ -30,6 +30,14 @@ pub const RECEIPTS_TOPIC: &str = "mainstem.http-receipts";
 pub const CONNECT_TOPICS: [&str; 3] = ["connect-configs", "connect-offsets", "connect-status"];
 /// Every topic that starts with this belongs to a product. So do the groups and transactional ids of jobs.
 pub const PREFIX: &str = "mainstem.";
+/// A topic with this prefix has the rows that were dropped from the topic in the rest of its name.
+pub const TRASH_PREFIX: &str = "__mainstem_trash.";
+/// The same for the old rows of a topic that is being replaced.
+pub const REPLACED_PREFIX: &str = "__mainstem_replaced.";
+/// The transactional id of a load has this prefix, the topic, a colon, and any text.
+pub const LOAD_PREFIX: &str = "mainstem.load:";
+/// The resource of [`PrivateResource::ClusterState`] with the keys that encrypt stored secrets. It is also the name of their file.
+pub const SECRET_KEYS: &str = "secret.keys";
 /// The number of this release: 6 for 0.6. Nodes and workers tell it each other.
 pub const RELEASE: i16 = 6;
 /// The feature whose highest level is the [`RELEASE`] of a node.
@@ -160,10 +168,26 @@ pub fn shape(topic: &str) -> Option<Shape> {
     })
 }
 
+/// The topic whose old rows this one has, if it is such a copy.
+pub fn original_of(topic: &str) -> Option<&str> {
+    (topic.strip_prefix(TRASH_PREFIX)).or(topic.strip_prefix(REPLACED_PREFIX))
+}
+
+/// The topic that a transactional id loads, if it is that of a load.
+pub fn loaded_by(transactional_id: &str) -> Option<&str> {
+    Some(
+        transactional_id
+            .strip_prefix(LOAD_PREFIX)?
+            .split_once(':')?
+            .0,
+    )
+}
+
 /// `None` for the topics of users.
 pub fn purpose(topic: &str) -> Option<Purpose> {
     let row = TOPICS.iter().find(|(name, _)| *name == topic);
-    let by_prefix = || topic.starts_with(PREFIX).then_some(Purpose::Product);
+    let by_prefix =
+        || (topic.starts_with(PREFIX) || original_of(topic).is_some()).then_some(Purpose::Product);
     row.map(|(_, purpose)| *purpose).or_else(by_prefix)
 }
 

@@ -1,11 +1,12 @@
 //! Decides whether a caller may do something, with the semantics of Apache Kafka's `StandardAuthorizer`.
 //!
-//! There is one more rule: only an admin, or an ACL with its exact name, may change an internal topic.
+//! There are two more rules. Only an admin, or an ACL with its exact name, may change an internal topic. And the ACLs of a topic also decide
+//! on the copies of its old rows, and on the transactional ids that load it.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::own_names::is_internal;
+use crate::own_names::{is_internal, loaded_by, original_of};
 use crate::{
     Acl, AclSet, Caller, Operation, PatternType, Permission, Principal, Resource, ResourceType,
 };
@@ -89,6 +90,12 @@ impl AuthorizerPolicy {
         if self.is_super_user(&caller.principal) {
             return AuthorizationRule::SuperUser;
         }
+        let topic = match resource.kind {
+            ResourceType::Topic => original_of(resource.name),
+            ResourceType::TransactionalId => loaded_by(resource.name),
+            _ => None,
+        };
+        let resource = topic.map_or(resource, Resource::topic);
         let (mut allowed_by, mut is_named) = (None, false);
         for acl in acls
             .on(resource, caller)

@@ -10,7 +10,9 @@ mod network;
 pub mod providers;
 pub mod redact;
 pub mod sasl;
+mod sealing;
 pub mod tls;
 
 pub use files::{Files, Home, InvalidOption, Site};
-pub use network::network_of;
+pub use network::{is_this_machine, network_of};
+pub use sealing::{InvalidSecretKey, SecretKeys};

@@ -260,9 +260,6 @@ fn failure(error: SinkError) -> Error {
     const NO_INDEX: &str =
         "an upsert needs a primary key or unique index on the columns in pk.fields";
     let remedy = match &error {
-        SinkError::Tls(cause) if !cause.is_io() => {
-            return Error::retry(WithRemedy(error, "check sslmode and sslrootcert"));
-        }
         SinkError::NoTable { .. } => "create it, or set auto.create=true",
         // Foreign text: SQLite has no code for this.
         SinkError::Sqlite(cause) if cause.to_string().contains("ON CONFLICT") => NO_INDEX,

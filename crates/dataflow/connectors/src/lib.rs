@@ -3,6 +3,7 @@
 //! Invariant: a connector talks only to its own system. The runtime reads and writes the log.
 
 mod cdc;
+mod certificate;
 mod clickhouse;
 mod columns;
 mod datagen;
@@ -68,7 +69,10 @@ pub fn extras(connector: &Connector) -> Extras {
         (&redis::CONNECTOR, redis::EXTRAS),
     ];
     let found = all.into_iter().find(|(it, _)| it.class == connector.class);
-    found.map_or(Extras::NONE, |(_, extras)| extras)
+    Extras {
+        has_trusted_certificate: certificate::is_trusted,
+        ..found.map_or(Extras::NONE, |(_, extras)| extras)
+    }
 }
 
 #[cfg(doctest)]

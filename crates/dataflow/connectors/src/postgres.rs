@@ -80,6 +80,7 @@ pub static CONNECTOR: Connector = Connector {
 
 pub(crate) const EXTRAS: Extras = Extras {
     discard: Some(|context, _| Box::pin(setup::discard(context))),
+    delete: Some(|context, offsets| Box::pin(setup::delete(context, offsets))),
     far_end: Some(FarEnd::Captured(|context| {
         Box::pin(captured::open(context))
     })),

@@ -82,6 +82,15 @@ pub fn read_plain(json: &[u8]) -> Result<Value, BadRecord> {
     Scanner::whole(json, read::schemaless).map_err(BadRecord::new)
 }
 
+/// Reads what [`write_plain`] has written with this schema.
+pub fn read_typed(schema: &Schema, json: &[u8]) -> Result<Value, BadRecord> {
+    let reader = Reader {
+        replaces_null: false,
+        has_replaced_null: &Cell::default(),
+    };
+    Scanner::whole(json, |json| reader.value(schema, json)).map_err(BadRecord::new)
+}
+
 struct JsonConverter {
     is_key: bool,
     has_envelope: bool,

@@ -49,6 +49,16 @@ impl Job {
     }
 }
 
+/// Topics whose records the default retention must keep.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NeededTopics {
+    /// The job that needs them. `None` if they are rows that must always stay.
+    pub job: Option<String>,
+    /// The records before the offsets of this group aren't needed.
+    pub group: Option<Str>,
+    pub topics: Vec<String>,
+}
+
 /// The default topic for a job's dead letters.
 pub fn dead_letter_topic(job: &str) -> String {
     format!("dlq.{job}")
@@ -90,6 +100,11 @@ pub enum JobError {
         "topic {topic} was deleted and created again, and the target of {job} still has the rows of the old one; drop {job}, and create it again with a new or empty target"
     )]
     CopyOutdated { job: Str, topic: Str },
+    /// Retention or a user has deleted records that the job hasn't read.
+    #[error(
+        "{gap}. To go on without them: RESTART {job} CONFIRMED. To start over with the records that are left, rebuild it or create it again"
+    )]
+    Overtaken { job: Str, gap: String },
     /// The copy will reach that position, or a failover will skip it.
     #[error("{topic}-{partition} is a mirror that hasn't reached the stored position {next} yet")]
     MirrorBehind {

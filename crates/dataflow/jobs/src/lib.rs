@@ -37,7 +37,7 @@ pub use clock::upstream::Relay;
 pub use clock::{Clock, EventTime, Timing};
 pub use dlq::redrive;
 pub use group::{ExpectedState, GroupPlan, JobGroup, Roster, RunningGroupGuard};
-pub use job::{Job, JobError, dead_letter_topic, late_topic};
+pub use job::{Job, JobError, NeededTopics, dead_letter_topic, late_topic};
 pub use log::topic_watch::TopicWatch;
 pub use log::{
     ClusterLog, JobLog, LogError, LogTopic, PartitionOffsets, ReopenableLog, TopicPartition,
@@ -58,7 +58,7 @@ pub use sink::outlet::Outlet;
 pub use sink::partitions::Partitions;
 pub use sink::{JobSink, Refused, StoredWithRows, report_if_slow};
 pub use state::JobState;
-pub use state::disk::{DiskError, StateSpace};
+pub use state::disk::{DiskError, LocalMap, StateSpace};
 pub use state::small::SmallBytes;
 pub use status::JobStatus;
 pub use task::fencing::{fence_group_of, fence_job};

@@ -239,3 +239,5 @@ pub const QUIET_WAIT: Duration = Duration::from_secs(10);
 /// The shortest pause before a worker asks again whether its cluster is a standby: on a node, and beside the cluster.
 pub(crate) const STANDBY_LOOK: (Duration, Duration) =
     (Duration::from_millis(250), Duration::from_secs(5));
+/// What a [`crate::LocalMap`] keeps in memory, besides the cache of blocks.
+pub(crate) const LOCAL_MAP_MEMORY: usize = 16 << 20;

@@ -184,7 +184,16 @@ async fn start<'a, L: JobLog, W: Work<L>>(
     )
     .await?;
     claimed.least.cut(&topics, &ends);
+    let may_be_overtaken = |topic: &LogTopic| {
+        let mut partitions = topic.places().zip(topic.partitions.values());
+        partitions.any(|(place, range)| known.get(&place).copied().unwrap_or(0) < range.start)
+    };
+    let published = match topics.values().any(may_be_overtaken) {
+        true => log.committed(&job.id()).await?,
+        false => BTreeMap::new(),
+    };
     let left = Left {
+        published: &published,
         positions: &claimed.positions,
         skipped: state_store.progress.skipped,
         ends: &ends,

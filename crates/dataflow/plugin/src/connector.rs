@@ -38,21 +38,27 @@ pub struct Extras {
     pub release: Option<Release>,
     /// Removes what a source has created in the other system, such as a replication slot. Only `DROP SOURCE` calls it.
     pub discard: Option<Release>,
+    /// The same for a connector that a user deletes. Its offsets stay, so that a new one with its name notices the gap.
+    pub delete: Option<Release>,
     /// Without it, `reconcile` can't tell whether a copy is right.
     pub far_end: Option<FarEnd>,
     /// A redrive leaves out the dead letters whose row has a newer record.
     pub row_key: RowKey,
     /// True for a sink that [takes parts](crate::Sink::takes_parts). With several tasks, its status says that it splits transactions.
     pub applies_transactions: bool,
+    /// True if its database is on another machine, and has a certificate that passes verification.
+    pub has_trusted_certificate: fn(Context) -> futures::future::BoxFuture<'static, bool>,
 }
 
 impl Extras {
     pub const NONE: Self = Self {
         release: None,
         discard: None,
+        delete: None,
         far_end: None,
         row_key: |_, _| None,
         applies_transactions: false,
+        has_trusted_certificate: |_| Box::pin(std::future::ready(false)),
     };
 }
 

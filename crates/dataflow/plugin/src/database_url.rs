@@ -136,7 +136,9 @@ impl Url {
                 ("sslmode", false) if value == "require" => {
                     ("ssl.mode".to_owned(), "required".to_owned())
                 }
-                ("sslmode", false) if value == "prefer" => continue,
+                ("sslmode", false) if value == "prefer" => {
+                    ("ssl.mode".to_owned(), "preferred".to_owned())
+                }
                 ("sslmode", false) => ("ssl.mode".to_owned(), value),
                 (name @ ("sslmode" | "sslrootcert" | "sslcert" | "sslkey"), _) => {
                     (name.to_owned(), value)

@@ -116,6 +116,8 @@ impl OptionDef {
 pub struct Config {
     table: &'static [OptionDef],
     values: Properties,
+    /// Whether a connection to a database on another machine verifies its certificate, unless an option says otherwise.
+    pub verifies_tls: bool,
 }
 
 impl Config {
@@ -147,7 +149,11 @@ impl Config {
             }
         }
         match problems.is_empty() {
-            true => Ok(Self { table, values }),
+            true => Ok(Self {
+                table,
+                values,
+                verifies_tls: true,
+            }),
             false => Err(problems),
         }
     }

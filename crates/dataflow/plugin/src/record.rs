@@ -24,4 +24,17 @@ pub struct Record {
     pub key: Datum,
     pub value: Datum,
     pub headers: Vec<Header>,
+    /// Set by a source whose topics have the last version of each row.
+    pub unsent: Option<Box<Unsent>>,
+}
+
+/// What the database has left out of a change event. The runtime takes it from the row's last version.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Unsent {
+    /// The key of the last version, if the change gives the row another.
+    pub old_key: Option<Datum>,
+    /// True if `before` is null, or has only the key.
+    pub lacks_before: bool,
+    /// The places of the fields in `after` that the change has left as they were.
+    pub unchanged: Vec<usize>,
 }

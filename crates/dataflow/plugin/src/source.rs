@@ -2,6 +2,8 @@
 //!
 //! The runtime writes records and positions in one transaction. So a source that can continue at a position is exactly once.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -100,6 +102,12 @@ pub trait Source {
     /// The topics that may differ from their tables. If the source has transactions, each query, view and sink that reads one warns.
     fn drifts(&self) -> &[TopicDrift] {
         &[]
+    }
+
+    /// Called before the commit, if these topics get events with [unsent](crate::Unsent) values that no last version has. The offsets
+    /// that it returns are part of that commit.
+    fn note_incomplete(&mut self, _topics: &BTreeSet<Arc<str>>) -> Vec<SourceOffset> {
+        Vec::new()
     }
 
     /// Called when a comparison has found these topics equal to their tables, after their last drift.

@@ -11,6 +11,7 @@ pub(crate) mod action;
 pub(crate) mod audit;
 pub(crate) mod capture;
 pub(crate) mod cell;
+pub(crate) mod certificate;
 pub(crate) mod claims;
 pub(crate) mod commit;
 pub(crate) mod definition;
@@ -33,6 +34,7 @@ mod stored;
 pub(crate) mod survey;
 pub(crate) mod table;
 pub(crate) mod tables;
+pub(crate) mod tls;
 mod writers;
 
 use std::time::Duration;

@@ -9,6 +9,8 @@ use causes::{describe, is_disk_full, is_missing_row, is_retryable, lacks_schema,
 use crate::limits::{SAVED_BYTES_MAX, UNORDERED_ROWS_MAX};
 use crate::rows::TableCopyJob;
 
+const TLS_REMEDY: &str = "name the server's authority with sslrootcert, or set sslmode: require accepts any certificate, and disable uses no TLS";
+
 /// The format of the positions that this release reads and writes, in every kind of sink.
 pub const POSITIONS_VERSION: u32 = 1;
 
@@ -186,7 +188,9 @@ pub enum SinkError {
         "sslrootcert can't be in the URL; make it an option of the sink: sslrootcert = 'ca.pem'"
     )]
     RootsInUrl,
-    #[error("for TLS, the URL must name one host, and no hostaddr")]
+    #[error(
+        "for TLS, the URL must name one host, and no hostaddr; to connect without it, add sslmode=disable"
+    )]
     TlsNeedsOneHost,
     /// A secret that the options refer to is missing on this machine.
     #[error("{reference} can't be read where the job runs: {cause}")]
@@ -207,8 +211,10 @@ pub enum SinkError {
         address: String,
         cause: std::io::Error,
     },
-    #[error("PostgreSQL: {0}")]
+    #[error("PostgreSQL: {0}; {TLS_REMEDY}")]
     Tls(#[from] pgwire_replication::PgWireError),
+    #[error("MySQL: {0}; {TLS_REMEDY}")]
+    MysqlTls(mysql_async::Error),
     #[error("MySQL: {}", mysql_codes::describe(.0))]
     Mysql(#[from] mysql_async::Error),
     #[error("MySQL has sent a malformed packet")]
@@ -302,7 +308,7 @@ impl SinkError {
             Self::Repartitioned { .. } | Self::Conflict { .. } | Self::Stale { .. } => true,
             Self::StaleCatalog | Self::Moved { .. } => true,
             // A handshake also fails if the server stops during it.
-            Self::Tls(_) => true,
+            Self::Tls(_) | Self::MysqlTls(_) => true,
             Self::Postgres(error) => may_pass(error),
             Self::MalformedPacket => true,
             Self::Mysql(error) => mysql_codes::may_pass(error),

@@ -20,15 +20,17 @@ pub use database::action::Action;
 pub use database::audit::Audit;
 pub use database::capture::{CapturedDatabase, MYSQL_IDENTITY, POSITION_TABLES, copy_comment};
 pub use database::cell::{DatabaseValue, Double, Either};
+pub use database::certificate::DatabaseServer;
 pub use database::definition::AllowedDdl;
 pub use database::dialect::DatabaseDialect;
 pub use database::mysql::server::{MysqlServer, MysqlSslMode};
 pub use database::plan::RowChange;
 pub use database::postgres::query_postgres;
-pub use database::server::{PostgresServer, ssl_mode, without_ssl_mode};
+pub use database::server::{PostgresServer, ssl_mode, with_optional_tls, without_ssl_mode};
 pub use database::survey::ReadOnlyConnection;
 pub use database::table::{RowColumn, Table};
 pub use database::tables::Database;
+pub use database::tls::default_ssl_mode;
 pub use error::{POSITIONS_VERSION, RefusedRow, SinkError, check_version};
 pub use iceberg::{
     Append, AppendTarget, Lake, LakeOptions, NewTable, PartitionField, RemoteCatalog,
@@ -44,6 +46,6 @@ pub use objects::{
     aws_endpoint, is_store_option,
 };
 pub use printer::FingerprintBuilder;
-pub use rows::{Changes, RowLayout, TableCopyJob};
+pub use rows::{CapturedTable, Changes, RowLayout, TableCopyJob};
 pub use topic_audit::TopicAudit;
 pub use topic_table::{TableAt, TopicTable};

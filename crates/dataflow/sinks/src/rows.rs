@@ -2,6 +2,7 @@
 
 use arrow_array::{BooleanArray, RecordBatch};
 use arrow_schema::SchemaRef;
+use serde::{Deserialize, Serialize};
 
 /// Copying one topic to one table.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,6 +17,31 @@ pub struct TableCopyJob {
     pub refills: bool,
     /// The types that columns have had before they became wider. A database's column that still has such a type gets the wider one.
     pub narrower: Vec<(String, arrow_schema::DataType)>,
+    /// The captured tables that its rows come from.
+    pub upstream: Vec<CapturedTable>,
+}
+
+/// One table of a source. Its description has this as a remark, so that the sinks of views over it can avoid it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CapturedTable {
+    pub topic: String,
+    /// The result of [`crate::MYSQL_IDENTITY`]. `None` in PostgreSQL.
+    pub server: Option<String>,
+    /// In MySQL, its database.
+    pub schema: String,
+    pub name: String,
+}
+
+impl CapturedTable {
+    const REMARK: &str = "table ";
+
+    pub fn to_remark(&self) -> String {
+        format!("{}{}", Self::REMARK, serde_json::json!(self))
+    }
+
+    pub fn from_remark(remark: &str) -> Option<Self> {
+        serde_json::from_str(remark.strip_prefix(Self::REMARK)?).ok()
+    }
 }
 
 /// The rows that a sink gets.

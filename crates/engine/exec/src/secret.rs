@@ -7,7 +7,7 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use mainstem_connectors::CONNECTORS;
-use mainstem_plugin::{Direction, OptionType};
+use mainstem_plugin::OptionType;
 use mainstem_security::Files;
 use mainstem_security::providers::{ProviderScope, ReadError, read_property, read_whole};
 use mainstem_security::redact::Secrets;
@@ -128,9 +128,8 @@ pub fn check_secret(files: &Files, secret: &Reference) -> Result<(), String> {
 
 /// True if a connector or a function declares an option as secret.
 pub(crate) fn is_password(option: &str) -> bool {
-    let sinks = CONNECTORS.iter();
-    let sinks = sinks.filter(|it| matches!(it.direction, Direction::Sink(_)));
-    let mut options = sinks
+    let mut options = CONNECTORS
+        .iter()
         .flat_map(|it| it.options)
         .chain(mainstem_outbound::function::OPTIONS);
     // SQL has no such option without a dot, and a query may have such a column.
@@ -228,7 +227,7 @@ impl SecretUrl {
         if let Ok(server) = MysqlServer::from_url(&without_login(&written), None) {
             return server.to_string();
         }
-        match PostgresServer::from_url(&written, None) {
+        match PostgresServer::from_url(&mainstem_sinks::with_optional_tls(&written), None) {
             Ok(server) => server.database(),
             Err(_) if !written.starts_with("postgres") => without_login(&written),
             // The whole URL or its port is a secret, so only the text can be compared.

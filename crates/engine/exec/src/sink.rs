@@ -89,6 +89,10 @@ pub struct SinkJob {
     refills_from: Option<String>,
     /// See `Definition::narrower`.
     pub narrower: Vec<(String, ColumnType)>,
+    /// See [`mainstem_sinks::default_ssl_mode`].
+    pub verifies_tls: bool,
+    /// See [`TableCopyJob::upstream`].
+    pub upstream: Vec<mainstem_sinks::CapturedTable>,
     /// Set if the columns were guessed, and may still become wider.
     pub outgrowth: Option<SchemaWidening>,
     pub dead_letters: String,
@@ -120,6 +124,11 @@ impl SinkJob {
             (Target::Other(own), Target::Other(other)) => own.has_same_table(other),
             (own, other) => own == other,
         }
+    }
+
+    /// True if it writes to PostgreSQL, MySQL or MariaDB.
+    pub fn has_database_server(&self) -> bool {
+        matches!(self.target, Target::Server { .. })
     }
 
     /// True if it appends lines to a file.
@@ -224,11 +233,26 @@ impl SinkJob {
             topic: self.from.topic.clone(),
             refills: self.refills && self.refills_from.as_ref() == Some(&topic_id),
             topic_id,
+            upstream: self.upstream.clone(),
             narrower: narrower
                 .map(|(name, it)| (name.clone(), it.flat().arrow()))
                 .collect(),
         };
         Ok(TopicTable::new(self.table_at(files)?, job, self.layout()))
+    }
+
+    /// The server of its database, if this machine has the secrets of its URL.
+    pub fn database_server(&self, files: &Files) -> Option<mainstem_sinks::DatabaseServer> {
+        let Target::Server { url, .. } = &self.target else {
+            return None;
+        };
+        let roots = self
+            .roots
+            .as_deref()
+            .map(|it| files.permit_path(it))
+            .transpose()
+            .ok()?;
+        mainstem_sinks::DatabaseServer::of_url(&url.resolve(files).ok()?, roots)
     }
 
     fn table_at(&self, files: &Files) -> Result<TableAt, SinkError> {
@@ -240,7 +264,13 @@ impl SinkJob {
             },
             Target::Server { server, url, table } => {
                 let roots = self.roots.as_deref().map(permit).transpose()?;
-                server.table(&url.resolve(files)?, roots, table)?
+                let url = url.resolve(files)?;
+                let url = if self.verifies_tls {
+                    url
+                } else {
+                    mainstem_sinks::with_optional_tls(&url)
+                };
+                server.table(&url, roots, table)?
             }
             Target::Iceberg(table) => TableAt::Lake {
                 table: table.clone(),

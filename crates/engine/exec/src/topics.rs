@@ -23,12 +23,21 @@ pub const OF_TABLE: [(&str, &str); 3] = [
     ("min.compaction.lag.ms", "600000"),
 ];
 
+/// The name of the header in [`own_headers`].
+pub const SQL_HEADER: &[u8] = b"mainstem.sql";
+
 /// The settings of the topic for a result.
 pub fn settings(rows: &TopicSchema) -> &'static [(&'static str, &'static str)] {
     match rows.is_table() {
         true => &OF_TABLE,
         false => &[("cleanup.policy", "delete")],
     }
+}
+
+/// The headers of the records that a statement writes. `DROP TABLE` empties a topic in which every record has them.
+pub fn own_headers(rows: &TopicSchema) -> mainstem_client::HeaderSlices<'static> {
+    const OWN: mainstem_client::HeaderSlices<'static> = &[(SQL_HEADER, None)];
+    &OWN[..usize::from(rows.is_table())]
 }
 
 /// Creates a topic unless it exists. Jobs don't rely on automatic creation, because the topic would get the wrong configuration.

@@ -249,6 +249,8 @@ pub enum Control {
     Pause,
     Resume,
     Restart,
+    /// `RESTART name CONFIRMED`: the job skips input that was deleted before it was read.
+    Skip,
 }
 
 /// What a name stands for.

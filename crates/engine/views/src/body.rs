@@ -99,6 +99,8 @@ pub struct ViewBody {
     format: Format,
     /// Set before the first step, if the result is Avro.
     avro: Option<AvroIds>,
+    /// Those of every record that it writes.
+    pub headers: mainstem_client::HeaderSlices<'static>,
     /// In microseconds.
     pub lateness: i64,
     /// In microseconds.
@@ -175,6 +177,7 @@ impl ViewBody {
             registry: None,
             format: Format::Json,
             avro: None,
+            headers: &[],
             lateness: 0,
             dedupe_within: DEDUPE_WITHIN,
             idle: Some(IDLE_TIME),

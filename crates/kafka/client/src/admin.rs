@@ -13,6 +13,7 @@ pub(crate) mod origin;
 pub(crate) mod quota_admin;
 pub(crate) mod recovery;
 pub(crate) mod renewal;
+mod secret_keys;
 pub(crate) mod stop_check;
 pub(crate) mod user_admin;
 

@@ -19,6 +19,7 @@ mod consumer;
 mod error;
 mod group;
 pub mod limits;
+pub mod load;
 mod options;
 mod producer;
 mod security;
@@ -60,6 +61,7 @@ pub use group::membership::{
     GroupProtocol, MemberOptions, Membership,
 };
 pub use group::reset::{OffsetMove, ResetTo};
+pub use mainstem_security::SecretKeys;
 pub use options::ClusterOptions;
 pub use producer::{
     Delivered, Deliveries, Delivery, DryRun, HeaderSlices, NewRecord, Producer, ProducerOptions,

@@ -37,6 +37,11 @@ pub(crate) struct Oldest {
 }
 
 impl PartitionHead {
+    /// False if the oldest remote segment is known to have a record from this time or later.
+    pub fn may_be_older_than(&self, time_ms: i64) -> bool {
+        self.oldest.is_none_or(|it| it.newest_ms < time_ms)
+    }
+
     /// Whether a log that has these offsets goes on from the uploaded batches. After an unclean election it may not.
     pub fn is_continued_by(
         &self,

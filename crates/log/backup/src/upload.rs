@@ -40,6 +40,8 @@ pub enum RetentionPolicy {
     Tiered {
         retention_ms: i64,
         retention_bytes: i64,
+        /// Age deletes no record from this offset on.
+        first_held: i64,
     },
 }
 
@@ -307,8 +309,10 @@ impl Upload<'_> {
                 RetentionPolicy::Tiered {
                     retention_ms,
                     retention_bytes,
+                    first_held,
                 } => {
                     let is_old = retention_ms >= 0
+                        && remote_segment.end <= first_held
                         && self.now_ms.saturating_sub(remote_segment.newest_ms) > retention_ms;
                     is_old
                         || u64::try_from(retention_bytes).is_ok_and(|limit| {

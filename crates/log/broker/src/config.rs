@@ -25,6 +25,7 @@ use mainstem_protocol::compress::Codec;
 use mainstem_storage::disk::Disk;
 use mainstem_storage::{CompressionPolicy, LogConfig};
 
+use crate::observe::holds::HoldSource;
 use crate::observe::pages::Pages;
 
 pub(crate) use authorizer::POLICY_PROPERTIES;
@@ -71,6 +72,8 @@ pub struct NodeConfig {
     pub cluster: Option<ClusterConfig>,
     /// Pages of other parts of the binary.
     pub pages: Pages,
+    /// Without it, nothing holds records beyond the default retention.
+    pub holds: Option<Arc<dyn HoldSource>>,
     /// All other settings, under Kafka's names.
     pub properties: BrokerProperties,
 }
@@ -98,9 +101,21 @@ impl NodeConfig {
             http_optional: false,
             cluster: None,
             pages: Pages::default(),
+            holds: None,
             properties: BrokerProperties::default(),
         }
     }
+}
+
+/// True if neither the topic nor the node has a value for `retention.ms`.
+pub(crate) fn has_default_retention(
+    properties: &BrokerProperties,
+    own: Option<&BTreeMap<Str, Str>>,
+) -> bool {
+    matches!(
+        topic_value(properties, own, "retention.ms").1,
+        ValueSource::Default
+    )
 }
 
 /// The log settings of a topic. Its own values override the node's.

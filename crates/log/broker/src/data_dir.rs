@@ -5,4 +5,5 @@ pub(crate) mod compaction;
 pub(crate) mod housekeeping;
 pub(crate) mod journal;
 pub(crate) mod log_dirs;
+mod retention;
 pub(crate) mod space;

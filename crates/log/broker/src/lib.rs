@@ -54,6 +54,7 @@ pub use mainstem_storage::RecoveryRepair;
 pub use mainstem_storage::disk;
 pub use mainstem_storage::log_dir::file::JOURNAL;
 pub use mainstem_storage::log_dir::{LogDirError, MetaProperties, read_meta};
+pub use observe::holds::{HoldSource, HoldsReply, RetentionHold};
 pub use observe::metrics::Text as MetricsText;
 pub use observe::pages::{MoreMetrics, Pages};
 pub use observe::telemetry::kept_client_metrics;

@@ -394,6 +394,19 @@ impl RunningNode {
         move |topic| metadata.load().topic(topic).is_some()
     }
 
+    /// Returns a way to list the topics that start with a prefix.
+    pub fn topic_search(&self) -> impl Fn(&str) -> Vec<String> + Send + use<> {
+        let metadata = self.node.metadata.clone();
+        move |prefix| {
+            let image = metadata.load();
+            let names = image.topics().map(|it| &it.name);
+            names
+                .filter(|it| it.starts_with(prefix))
+                .map(ToString::to_string)
+                .collect()
+        }
+    }
+
     /// Returns a way to ask for the metadata's offset, and for the tables that topics ask for there.
     pub fn follow_tables(&self) -> impl Fn() -> (i64, Vec<TopicTable>) + Send + use<> {
         let metadata = self.node.metadata.clone();

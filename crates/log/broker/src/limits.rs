@@ -98,6 +98,18 @@ pub const UNDURABLE_BYTES_MAX: u64 = 128 * 1024 * 1024;
 pub const DISK_RESERVE_SHARE: u64 = 20;
 /// The most that clients leave free, for large disks.
 pub const DISK_RESERVE_BYTES_MAX: u64 = 256 * 1024 * 1024;
+/// With less than one in this many bytes of a file system free, the trash is emptied, and jobs lose the expired input that they hold.
+pub const DISK_LOW_SHARE: u64 = 10;
+/// The most free space at which that happens, for large disks.
+pub const DISK_LOW_BYTES_MAX: u64 = 4 * 1024 * 1024 * 1024;
+/// Held data stays if it is less than one part in this many of that space. It hasn't filled the disk, and deleting it wouldn't help.
+pub const DISK_LOW_TRIFLE: u64 = 100;
+/// How long deleted segments may still take their space, because a sync or a read has them open.
+pub const DISK_FREEING: Duration = Duration::from_secs(2);
+/// How often the retention is checked meanwhile.
+pub const DISK_LOW_RETENTION: Duration = Duration::from_secs(3);
+/// How long a round of the backup waits for the holds. Without them, the default retention deletes nothing in the tier.
+pub const HOLDS_WAIT: Duration = Duration::from_secs(5);
 /// How often the free space is checked.
 pub const DISK_LOOK: Duration = Duration::from_secs(1);
 /// Once clients have used up the free space, it's checked earlier, but not more often than this.

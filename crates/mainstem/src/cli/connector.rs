@@ -48,6 +48,12 @@ pub(crate) enum ConnectorCommand {
         #[arg(long)]
         replace: bool,
     },
+    /// Store all passwords as text again, before Apache's workers take the connectors over.
+    Decrypt {
+        /// The prefix of Connect's topics.
+        #[arg(long, value_name = "PREFIX", default_value = "connect")]
+        connect_topics: String,
+    },
     /// Check a configuration without running it.
     Check(ConnectorConfig),
     /// Show the tasks of a connector, and their problems. Fails if a task has failed.

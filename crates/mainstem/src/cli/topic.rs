@@ -88,6 +88,17 @@ pub(crate) enum TopicCommand {
         #[arg(add = ArgValueCandidates::new(complete::topics))]
         name: String,
     },
+    /// Bring back the rows that a SQL statement has deleted in the last week.
+    Undelete {
+        /// The topic that had them.
+        name: String,
+        /// The topic for the rows. It must be missing or empty [default: the same one]
+        #[arg(long, value_name = "TOPIC")]
+        to: Option<String>,
+        /// Which deletion to undo, if there were several: 1 is the latest.
+        #[arg(long, value_name = "N", default_value = "1")]
+        back: std::num::NonZeroUsize,
+    },
 }
 
 #[derive(Debug, Args)]

@@ -20,6 +20,21 @@ use crate::profile::http::Service;
 const LOOK: Duration = Duration::from_millis(50);
 
 pub(crate) async fn run(global: &Global, options: ConnectorOptions) -> Result<(), Failure> {
+    // It uses the topics, because no worker may run.
+    if let ConnectorCommand::Decrypt { connect_topics } = &options.command {
+        let cluster = super::connect(global).await?;
+        let changed = mainstem_server::decrypt_all(&cluster, connect_topics).await;
+        for name in changed.map_err(|message| Failure::No {
+            message,
+            hint: None,
+        })? {
+            say(
+                global,
+                &format!("the passwords of {name} are stored as text"),
+            );
+        }
+        return Ok(());
+    }
     let url = options.connect_url.clone();
     let command = async |global: &Global| execute(global, options).await;
     super::discovery::using(global, (Service::Connect, url.as_deref()), command).await
@@ -35,6 +50,7 @@ async fn execute(global: &Global, options: ConnectorOptions) -> Result<(), Failu
     };
     match options.command {
         ConnectorCommand::List => list(global, api).await,
+        ConnectorCommand::Decrypt { .. } => unreachable!("`run` handles it"),
         ConnectorCommand::Create { config, replace } => create(global, api, &config, replace).await,
         ConnectorCommand::Check(given) => {
             let config = config::read(&given)?;
@@ -427,7 +443,7 @@ async fn redrive(global: &Global, api: &ConnectClient, name: &str) -> Result<(),
 }
 
 async fn delete(global: &Global, api: &ConnectClient, name: &str) -> Result<(), Failure> {
-    let config = api.ask(Method::GET, name, "config").await?;
+    api.ask(Method::GET, name, "config").await?;
     confirm(global, &format!("delete connector {name}")).await?;
     let done = api
         .call(
@@ -439,14 +455,5 @@ async fn delete(global: &Global, api: &ConnectClient, name: &str) -> Result<(), 
         .await?;
     say(global, &format!("deleted connector {name}"));
     done["warning"].as_str().into_iter().for_each(warn);
-    if text(&config["connector.class"])
-        .to_lowercase()
-        .contains("postgres")
-    {
-        let slot = config["slot.name"].as_str().unwrap_or("debezium");
-        warn(&format!(
-            "its replication slot stays, and can fill PostgreSQL's disk; drop it: SELECT pg_drop_replication_slot('{slot}')"
-        ));
-    }
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! `mainstem produce`: sends files or standard input as records.
 //!
-//! A topic can't take records back. So files are read twice: first without sending, to find their mistakes.
+//! Files are stored whole or not at all. They are read twice, first without sending, because even aborted records take space in a topic.
 
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
@@ -38,6 +38,9 @@ pub(crate) async fn run(global: &Global, command: &ProduceCommand) -> Result<(),
     #[cfg(feature = "products")]
     {
         sender.encoder = encoder;
+    }
+    if sources.iter().all(InputSource::is_file) {
+        sender.send_whole();
     }
     if sources.iter().any(InputSource::is_typed) {
         say(global, "each line that you type is a record; Ctrl-D ends");
@@ -142,6 +145,24 @@ fn blame(source: &InputSource, error: TerminalError, format: InputFormat) -> Fai
 
 /// Returns the number of records that were sent. An error says it, too.
 async fn finish(mut sender: Sender<'_>, result: Result<(), Failure>) -> Result<i64, Failure> {
+    let result = match result {
+        Ok(()) => sender.commit().await.map_err(Failure::from),
+        Err(failure) => Err(failure),
+    };
+    sender.progress.finish_and_clear();
+    let result = match result {
+        Ok(Some(sent)) => {
+            return Ok(sender
+                .settle()
+                .await
+                .map(|()| i64::try_from(sent).unwrap_or(i64::MAX))?);
+        }
+        Ok(None) => Ok(()),
+        Err(failure) => match sender.abort().await {
+            Some(outcome) => return Err(failure.after(outcome)),
+            None => Err(failure),
+        },
+    };
     // Send the valid records before an invalid line.
     let settled = sender.settle().await;
     let result = result.and(settled.map_err(Failure::from));

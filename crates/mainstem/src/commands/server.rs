@@ -289,6 +289,7 @@ fn configure(options: &ServerOptions) -> Result<NodeConfig, Failure> {
         http,
         http_optional: options.http.is_none(),
         pages: Pages::default(),
+        holds: None,
         properties,
     };
     cluster::configure(&mut config, options)?;

@@ -2,6 +2,7 @@
 
 mod restore;
 mod trim;
+mod undelete;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -74,6 +75,15 @@ pub(crate) async fn run(global: &Global, command: TopicCommand) -> Result<(), Fa
         TopicCommand::Restore(options) => restore::run(global, &cluster, &options).await,
         TopicCommand::Trim(options) => trim::run(global, &cluster, &options).await,
         TopicCommand::Delete { name } => delete(global, &cluster, &name).await,
+        TopicCommand::Undelete { name, to, back } => {
+            Box::pin(undelete::run(
+                global,
+                &cluster,
+                (&name, to.as_deref()),
+                back.get(),
+            ))
+            .await
+        }
     }
 }
 

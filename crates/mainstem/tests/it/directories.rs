@@ -25,7 +25,7 @@ fn server(dir: &Path) -> Command {
 }
 
 /// A shell that runs `before` and then becomes a node on `dir`.
-fn shell(before: &str, dir: &Path, wrapper: &[&str]) -> Command {
+pub(crate) fn shell(before: &str, dir: &Path, wrapper: &[&str]) -> Command {
     let script = format!("{before}; exec \"$0\" server --data-dir \"$1\" \"${{@:2}}\"");
     let mut words = wrapper.to_vec();
     words.extend(["bash", "-c", &script, BINARY]);
@@ -35,7 +35,7 @@ fn shell(before: &str, dir: &Path, wrapper: &[&str]) -> Command {
 }
 
 /// True if this user can create a mount namespace.
-fn can_mount() -> bool {
+pub(crate) fn can_mount() -> bool {
     let tried = Command::new("unshare")
         .args(["-rm", "mount", "-t", "tmpfs", "none", "/mnt"])
         .stderr(Stdio::null())

@@ -4,7 +4,7 @@ use crate::node::Node;
 use crate::terminal::Terminal;
 
 #[test]
-fn a_late_mistake_sends_nothing_or_says_how_to_continue() {
+fn a_late_mistake_stores_nothing() {
     let [data, files] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let node = Node::start(data.path());
     let [good, bad] = ["a.csv", "b.csv"].map(|name| files.path().join(name).display().to_string());
@@ -28,11 +28,11 @@ fn a_late_mistake_sends_nothing_or_says_how_to_continue() {
     );
     assert_eq!(node.must("topic list").out, "");
 
-    refused(&format!("{bad} --no-check"), &["--skip-records 10006"]);
+    refused(&format!("{bad} --no-check"), &["no record was stored"]);
     node.must(&format!(
-        "produce t {good} {bad} --null ?x --skip-records 10006"
+        "produce t {good} {bad} --null ?x --skip-records 1"
     ));
-    let values = format!("0\n{numbers}null");
+    let values = format!("{numbers}null");
     let wanted = values.lines().map(|n| format!("{{\"n\":{n}}}"));
     assert_eq!(
         node.must("consume t --until-end").lines(),
@@ -116,7 +116,7 @@ fn the_types_of_a_file_reach_sql() {
         ("d", "d.csv", b"day\n3/4/2026\n", " --dates dmy --replace", "day first", "day", "2026-04-03"),
         ("d", "d.csv", b"day\n1/31/2026\n", "", "is DATE (day first) in the topic", "min(day)", "1/31/2026"),
         ("g", "g.csv", b"P\n\"$1,234.50\"\n($5.00)\n", "", "translate(\"p\", '()$€£¥%, ', '-')", "sum(CAST(translate(p, '()$€£¥%, ', '-') AS DECIMAL(18,2)))", "1229.50"),
-        ("e", "e.csv", late.as_bytes(), "", "for 7 days", "count(*), sum(n)", "12000\t12001.5"),
+        ("e", "e.csv", late.as_bytes(), "", "n DOUBLE", "count(*), sum(n)", "12000\t12001.5"),
         ("f", "f.json", br#"{"a":[1],"b":{"c":[{"n":1},{"n":2}]}}"#, " --rows b.c", "n BIGINT", "sum(n)", "3"),
     ];
     for (topic, name, bytes, options, message, columns, wanted) in cases {

@@ -56,6 +56,7 @@ impl Machine {
             variables: Variables::Only(Vec::new()),
             gate: mainstem_web::HttpAuthenticator::default(),
             is_drill: false,
+            states: None,
             is_on_node: true,
             registry: None,
             topics: mainstem_sql::TopicWatch::default(),

@@ -51,7 +51,6 @@ fn rows_come_as_lines_of_json() {
     assert_eq!(
         lines,
         [
-            r#"{"warning":"o will lose rows, because topic o deletes records after 7d\n  if each record's key is the primary key: mainstem topic alter o --set cleanup.policy=compact\n  otherwise, or to keep every change: mainstem topic alter o --retention forever"}"#,
             r#"{"done":"created o over topic o"}"#,
             r#"{"done":"v runs on node 1"}"#,
             r#"{"id":1,"d":6}"#,

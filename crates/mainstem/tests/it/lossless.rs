@@ -49,14 +49,18 @@ fn start(dir: &std::path::Path) -> Node {
 
 /// The records of partition 0 as the broker stores them.
 fn stored(node: &Node, topic: &str) -> Vec<String> {
-    let (mut wire, mut all) = (Wire::to(node), Vec::new());
+    let (mut wire, mut all, mut offset) = (Wire::to(node), Vec::new(), 0);
     loop {
-        let offset = i64::try_from(all.len()).unwrap();
         let (bytes, end) = wire.fetch(topic, offset);
         if offset == end {
             return all;
         }
-        let batch = records(&BatchHeader::parse(&bytes).unwrap(), &bytes, 1 << 20).unwrap();
+        let header = BatchHeader::parse(&bytes).unwrap();
+        offset = header.next_offset();
+        if header.attributes.is_control() {
+            continue;
+        }
+        let batch = records(&header, &bytes, 1 << 20).unwrap();
         all.extend(batch.iter().map(Result::unwrap).map(|it| {
             let headers = Vec::from_iter(it.headers.iter().map(|it| (it.key, it.value)));
             format!("{:?}", (it.timestamp, it.key, it.value, headers))

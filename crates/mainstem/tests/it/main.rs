@@ -44,6 +44,8 @@ mod group_types;
 mod halfway;
 mod help;
 #[cfg(feature = "products")]
+mod holds;
+#[cfg(feature = "products")]
 mod homes;
 #[cfg(feature = "products")]
 mod http_rights;
@@ -134,6 +136,8 @@ mod standby;
 mod status;
 mod storage;
 #[cfg(feature = "products")]
+mod stored_secrets;
+#[cfg(feature = "products")]
 mod templates;
 #[cfg(feature = "products")]
 mod temporary;
@@ -142,6 +146,8 @@ mod trim;
 mod txn;
 mod users;
 mod verify;
+#[cfg(feature = "products")]
+mod whole_loads;
 mod wire;
 #[cfg(feature = "products")]
 mod workbooks;

@@ -152,7 +152,7 @@ fn a_step_that_would_fail_after_the_deletion_prevents_it() {
         "line 5001",
     );
 
-    load(&secured, "ann_empty");
+    load(&secured, "ann_empty --retention 7d");
     let done = run(secured.user("ann", "produce ann_empty --replace"), "");
     assert!(
         done.code == Some(2) && done.err.contains("no records"),

@@ -76,6 +76,12 @@ fn the_command_in_the_warning_keeps_a_tables_rows() {
         let table = format!("CREATE TABLE {topic} (id INT PRIMARY KEY)");
         assert_eq!(warnings(&node, &table), "");
         node.run_with(&["produce", topic, "--key-separator", "|"], "1|{\"id\":1}");
+        assert_eq!(
+            warnings(&node, &table),
+            "",
+            "the default retention keeps its rows"
+        );
+        node.must(&format!("topic alter {topic} --retention 7d"));
         let (found, command) = (
             warnings(&node, &table),
             format!("topic alter {topic} {cure}"),

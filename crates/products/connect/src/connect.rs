@@ -55,6 +55,7 @@ impl Connect {
             let serving = async {
                 tokio::select! {
                     served = mainstem_web::serve(listener, router, Limits::default(), gate, Surface::Connect) => served,
+                    never = Box::pin(crate::upkeep::run(&self.0)) => match never {},
                     () = stop => Ok(()),
                 }
             };

@@ -68,3 +68,9 @@ pub(crate) const REPAIR_RETRY: (Duration, Duration) =
     (Duration::from_secs(1), Duration::from_secs(600));
 /// How often a source that holds its position back learns the cluster's recovery point.
 pub(crate) const RECOVERY_POINT_LOOK: Duration = Duration::from_secs(5);
+/// How often a worker checks whether the upgrade of its cluster is complete, so that it can encrypt passwords.
+pub(crate) const UPGRADE_CHECK: Duration = Duration::from_secs(5);
+/// How often it checks whether the database of an older connector has a trusted certificate.
+pub(crate) const CERTIFICATE_CHECK: Duration = Duration::from_hours(24);
+/// How long a worker keeps the files of a source that doesn't use them, as after it has moved.
+pub(crate) const UNUSED_ROWS_AGE: Duration = Duration::from_hours(7 * 24);

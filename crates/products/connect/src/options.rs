@@ -21,6 +21,8 @@ pub struct ConnectOptions {
     pub connectors: &'static [&'static Connector],
     pub extras: fn(&Connector) -> mainstem_plugin::Extras,
     pub files: Files,
+    /// Where sources keep the last versions of their rows. Without it, they use temporary files.
+    pub states: Option<std::sync::Arc<mainstem_jobs::StateSpace>>,
     pub variables: Variables,
     pub gate: HttpAuthenticator,
     /// False for a worker beside the cluster. Its gate doesn't know the cluster's users, so it leaves connectors with an owner to the node.

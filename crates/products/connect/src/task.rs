@@ -9,6 +9,7 @@ mod calling;
 mod calls;
 mod drifts;
 mod inputs;
+mod last_versions;
 mod letters;
 mod nulls;
 mod outbox;
@@ -27,7 +28,7 @@ use std::time::Duration;
 
 use mainstem_access::{Denied, Permissions};
 use mainstem_jobs::limits::IDLE_WAIT;
-use mainstem_jobs::{JobError, JobLog, JobStatus, LogError, Retry};
+use mainstem_jobs::{JobError, JobLog, JobStatus, LocalMap, LogError, Retry, StateSpace};
 use mainstem_plugin::{Context, Direction, Error, Files, TopicDrift};
 use mainstem_problem::{Problem, ProblemKind, Subject};
 use mainstem_protocol::Str;
@@ -62,6 +63,10 @@ pub(crate) enum TaskError {
         "topic {0} with the offsets of all sources is gone. Restore it, or create it with cleanup.policy=compact to let them start from the beginning"
     )]
     NoOffsets(Str),
+    #[error(
+        "{0}. To go on without them, stop the connector and set its offset to the start of that partition. For a sink of SQL: RESTART name CONFIRMED"
+    )]
+    Overtaken(String),
     #[error("the task writes more than {TOPICS_MAX} topics")]
     TooManyTopics,
     #[error("{topic} has no partition {partition} that this connector reads")]
@@ -145,9 +150,12 @@ pub(crate) struct Task {
     pub(crate) cluster: mainstem_client::ClusterOptions,
     pub(crate) names: Names,
     pub(crate) files: Files,
+    /// See [`crate::ConnectOptions::states`].
+    pub(crate) states: Option<Arc<StateSpace>>,
     /// See [`crate::ConnectOptions::is_drill`].
     pub(crate) is_drill: bool,
     pub(crate) release: Option<mainstem_plugin::Release>,
+    pub(crate) delete: Option<mainstem_plugin::Release>,
     pub(crate) status: Arc<JobStatus>,
     pub(crate) notes: Arc<Mutex<Notes>>,
     pub(crate) answers: Mutex<answers::KeptAnswers>,
@@ -213,6 +221,9 @@ impl Task {
         self.plan.permit(&self.rights)?;
         if self.plan.discards() {
             Box::pin(alter::run(self, log, alter::Alteration::Reset)).await?;
+            if let Some(states) = &self.states {
+                LocalMap::delete(states, &self.id.connector);
+            }
             lock(&self.notes).has_committed = true;
             status.note_started();
             status.recover();

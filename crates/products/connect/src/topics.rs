@@ -5,13 +5,16 @@
 pub(crate) mod configs;
 mod follower;
 pub(crate) mod offsets;
+pub(crate) mod secrets;
 pub(crate) mod statuses;
 
+use mainstem_client::SecretKeys;
 use mainstem_client::stored::{FormatVersion, StoredValueError};
 use mainstem_client::{
     ClientError, Cluster, NewRecord, NewTopic, OffsetSpec, Producer, ProducerOptions, Record,
     TransactionError, TransactionOutcome, TransactionalWriter, WriterOptions,
 };
+use mainstem_jobs::upgrade::{self, UpgradeBlocker};
 use mainstem_protocol::Str;
 use mainstem_stdx::Backoff;
 use serde_json::Value as Json;
@@ -19,7 +22,7 @@ use tokio::sync::{Mutex, OnceCell};
 
 use crate::error::RequestError;
 use crate::limits::{RETRY_FIRST, RETRY_LONGEST, TOPICS_CHECK, WRITE_ATTEMPTS};
-use configs::{Configs, OUR_HEADER, Owner};
+use configs::{Configs, OUR_HEADER, Owner, StoredSecrets};
 pub(crate) use follower::{Folded, Follower};
 use statuses::Statuses;
 
@@ -28,7 +31,18 @@ const PROPERTIES: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("segment.
 
 /// The state that the records of a topic add up to.
 pub(crate) trait Fold {
+    /// True if the records may have encrypted secrets, which are opened before they are applied.
+    const HAS_SECRETS: bool = false;
+
     fn apply(&mut self, record: &Record);
+}
+
+/// How a change stores passwords.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SecretForm {
+    Encrypted,
+    /// For Apache's workers.
+    Text,
 }
 
 /// A record for one of the topics.
@@ -210,12 +224,20 @@ impl Topics {
     /// Decides on the newest configurations and writes the result in one transaction. If another worker gets in between, it decides again.
     pub(crate) async fn change(
         &self,
+        decide: impl FnMut(&Configs) -> Result<Vec<Entry>, RequestError>,
+    ) -> Result<(), RequestError> {
+        self.change_as(SecretForm::Encrypted, decide).await
+    }
+
+    pub(crate) async fn change_as(
+        &self,
+        form: SecretForm,
         mut decide: impl FnMut(&Configs) -> Result<Vec<Entry>, RequestError>,
     ) -> Result<(), RequestError> {
         let _turn = self.writing.lock().await;
         let mut backoff = Backoff::new(RETRY_FIRST, RETRY_LONGEST);
         for _ in 0..WRITE_ATTEMPTS {
-            match self.try_change(&mut decide).await {
+            match self.try_change(form, &mut decide).await {
                 Err(RequestError::Write(TransactionError::Fenced { .. })) => {}
                 done => return done,
             }
@@ -226,8 +248,27 @@ impl Topics {
         Err(RequestError::Conflict)
     }
 
+    /// The keys for new records. They are empty while a node or a worker of release 0.5 would take a mask for the password.
+    pub(crate) async fn sealing_keys(&self) -> Result<SecretKeys, RequestError> {
+        if !self
+            .configs
+            .read(|configs| configs.all().any(|it| it.1.secrets != StoredSecrets::Plain))
+        {
+            match upgrade::check(&self.cluster).await {
+                // The creation of the topics makes all workers join.
+                Ok(()) | Err(UpgradeBlocker::ChangingTeam) => {}
+                Err(UpgradeBlocker::Request(error)) => return Err(error.into()),
+                Err(UpgradeBlocker::OldNode(_) | UpgradeBlocker::OldWorkers { .. }) => {
+                    return Ok(SecretKeys::default());
+                }
+            }
+        }
+        Ok(self.cluster.sealing_keys().await?)
+    }
+
     async fn try_change(
         &self,
+        form: SecretForm,
         decide: impl FnOnce(&Configs) -> Result<Vec<Entry>, RequestError>,
     ) -> Result<(), RequestError> {
         let mut writer = self.claim(&self.names.group).await?;
@@ -235,9 +276,14 @@ impl Topics {
         if self.configs.read(|configs| configs.owner == Owner::Apache) {
             self.check_abandoned().await?;
         }
-        let entries = self.configs.read(decide)?;
-        for entry in &entries {
+        let mut entries = self.configs.read(decide)?;
+        for entry in &mut entries {
             self.configs.read(|configs| configs.check_change(entry))?;
+            self.configs.read(|configs| configs.demand_tls(entry));
+        }
+        if form == SecretForm::Encrypted && entries.iter().any(Entry::has_secrets) {
+            let keys = Box::pin(self.sealing_keys()).await?;
+            entries.iter_mut().for_each(|it| it.seal(&keys));
         }
         for entry in entries {
             let record = NewRecord {

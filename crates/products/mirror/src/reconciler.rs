@@ -16,6 +16,7 @@ use std::rc::Rc;
 
 use futures::future::LocalBoxFuture;
 use mainstem_access::Operation;
+use mainstem_client::SecretKeys;
 use mainstem_link::status::{LinkStatus, MetadataSyncStatus};
 use mainstem_link::{Link, LinkCommand, MirrorPhase};
 use tokio::time::{Instant, timeout};
@@ -152,6 +153,18 @@ impl Reconciler {
                         .await;
                 }
                 followed => found.unless_done("schemas", followed),
+            }
+        }
+        if link.settings.is_standby && !is_promoted {
+            match source.cluster.secret_keys(SecretKeys::default()).await {
+                Ok(keys) if keys.is_empty() => {}
+                Ok(keys) => {
+ if let Err(error) = site.cluster().await?.secret_keys(keys).await { found.problem(error); }
+}
+                Err(error) if error.is_denied() => found.problem(
+                    "the key of stored passwords isn't copied, so jobs would ask for them after a failover; grant the mirror ALTER on the source's cluster",
+                ),
+                Err(error) => found.problem(error),
             }
         }
         let followed = limited(Box::pin(topics::follow(both, &listed, found))).await;

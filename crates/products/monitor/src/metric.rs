@@ -118,6 +118,7 @@ metrics! {
     JobUnchecked "job_unchecked" Job Count "1 if the job's last scheduled comparison was inconclusive, else 0.";
     JobProblem "job_problem" Job Count "1 if the job runs, but warns of something, else 0.";
     JobDifferences "job_differences" Job Count "Keys that differed in the job's last scheduled comparison. It has no value if that was inconclusive.";
+    JobHeldBytes "job_held_bytes" Job Bytes "An estimate of the unread input that a job keeps beyond the default retention.";
     JobLateRecords "job_late_records" Job PerSecond "New late records of a job.";
     JobWatermarkAge "job_watermark_age" Job Seconds "How far a job's watermark is behind the wall clock.";
     ConnectorUp "connector_up" Connector Count "0 if the connector should run and doesn't, else 1.";
@@ -128,6 +129,7 @@ metrics! {
     ConnectorUnchecked "connector_unchecked" Connector Count "1 if the connector's last scheduled comparison was inconclusive, else 0.";
     ConnectorProblem "connector_problem" Connector Count "1 if the connector runs, but warns of something, else 0.";
     ConnectorDifferences "connector_differences" Connector Count "Keys that differed in the connector's last scheduled comparison. It has no value if that was inconclusive.";
+    ConnectorHeldBytes "connector_held_bytes" Connector Bytes "An estimate of the unread input that a sink keeps beyond the default retention.";
     QueueInFlight "queue_in_flight" Group Count "Records of a queue that are acquired and not yet acknowledged.";
     QueueRedeliveries "queue_redeliveries" Group PerSecond "Deliveries of a queue's records after their first one.";
     QueueFailures "queue_failures" Group PerSecond "Records that a queue gives up: dead letters, and discarded ones.";

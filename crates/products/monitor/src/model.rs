@@ -6,6 +6,7 @@ mod connector;
 mod flaw;
 mod group;
 mod health;
+mod held;
 mod int64;
 mod job;
 mod mirror;

@@ -165,6 +165,7 @@ impl Draft<'_> {
             reads: vec![from.text.clone()],
             ..self.definition(Details::Sink(SinkDetails {
                 file: sink.file(),
+                verifies_tls: true,
                 ..SinkDetails::default()
             }))
         };

@@ -25,6 +25,7 @@ pub use define::disorder::Disorder;
 pub use define::free_insert_name;
 pub use jobs::connectors::{ConnectorWatch, DeclaredConnector};
 pub use jobs::flink::FlinkOptions;
+pub use jobs::needs::SqlNeeds;
 pub use jobs::owners::Owners;
 pub use jobs::report::{JobReport, JobState, ReplacedInputs, TimeReport, replaced_inputs};
 pub use jobs::watch::{JobWatch, WatchedJob};

@@ -71,6 +71,8 @@ pub(crate) const INSERT_TARGET_AGE: Duration = Duration::from_secs(1);
 /// A catalog lists so many loaded files with their columns, and looks for them among so many topics. Each costs a sample.
 pub const BROWSED_FILES_MAX: usize = 50;
 pub const BROWSED_TOPICS_MAX: usize = 1000;
+/// How often a worker checks whether the database of an older sink has a trusted certificate.
+pub(crate) const CERTIFICATE_LOOK: Duration = Duration::from_hours(24);
 /// How often a worker checks whether the upgrade of its cluster is complete, so that it can migrate the definitions.
 pub(crate) const MIGRATION_LOOK: Duration = Duration::from_secs(2);
 /// If more jobs of a worker have new counters, it writes only some whole reports each second, in turn.

@@ -33,6 +33,7 @@ mod spellings;
 mod start;
 mod store;
 mod table_as;
+mod trash;
 mod trial;
 mod truncate;
 mod undeclared;

@@ -49,6 +49,8 @@ impl Sender<'_> {
         }
         let topic = &self.options.topic;
         if self.expires_before.is_none() {
+            // A replacement copies the setting.
+            self.keep_records().await;
             self.expires_before = Some(topic::expires_before(&self.cluster, topic).await);
         }
         if Some(timestamp) >= self.expires_before {

@@ -106,6 +106,10 @@ impl Sender<'_> {
         self.conclude_check().await?;
         let (replacement, topic) = (self.replacement.take(), &self.options.topic);
         let keeps_columns = self.done > 0 && replacement.as_ref().is_some_and(|it| it.is_restore);
+        let options = self.producer_options();
+        if let Some(whole) = self.whole.as_mut().filter(|_| replacement.is_some()) {
+            whole.replace(&self.cluster, topic, options).await?;
+        }
         if self.options.replace && topic::empty(&self.cluster, topic, keeps_columns).await? {
             let text = format!("the old records of topic {topic} are deleted");
             self.progress.suspend(|| (self.say)(&text));

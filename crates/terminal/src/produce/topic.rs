@@ -46,6 +46,25 @@ pub async fn find_or_create(
     }
 }
 
+/// Lifts a retention that nobody has chosen, because it would delete a loaded file. Returns a warning if the user may not do that.
+pub async fn keep_forever(cluster: &Cluster, topic: &str) -> Option<String> {
+    let configs = cluster
+        .configs(&ConfigTarget::Topic(topic.to_owned()), None)
+        .await
+        .ok()?;
+    let deletes = configs.iter().any(|it| {
+        it.name == "cleanup.policy" && it.value.as_deref().is_some_and(|it| it.contains("delete"))
+    });
+    configs
+        .iter()
+        .find(|it| it.name == "retention.ms" && it.source == "default" && deletes)?;
+    let forever = mainstem_client::ConfigChange::Set("retention.ms".to_owned(), "-1".to_owned());
+    let error = cluster.alter_topic(topic, &[forever]).await.err()?;
+    Some(format!(
+        "topic {topic} deletes these records after 7 days, because its retention can't be changed: {error}\n  an admin can run: mainstem topic alter {topic} --retention forever"
+    ))
+}
+
 /// `None` also if the user may not see it.
 pub async fn property(cluster: &Cluster, topic: &str, name: &str) -> Option<String> {
     let configs = cluster

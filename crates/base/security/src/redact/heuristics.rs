@@ -9,7 +9,7 @@ use super::Secrets;
 use crate::providers::substitute;
 
 /// Parts of the names of secret options, and of secret parameters inside a value.
-const SECRET_WORDS: &str = "passw pwd passphrase secret token credential jaas user.info authorization apikey api.key api_key private accountkey keystore.key keyfile";
+const SECRET_WORDS: &str = "passw pwd passphrase secret token credential jaas user.info authorization apikey api.key api_key private accountkey account.key connection.string external.id keystore.key keyfile";
 /// A longer segment in the path of an HTTP URL is taken for a token, as in Slack's webhooks.
 const SEGMENT_BYTES_MAX: usize = 19;
 const BLANK: char = '\0';

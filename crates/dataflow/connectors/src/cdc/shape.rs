@@ -104,12 +104,9 @@ impl Shape {
         }
         let mut record = Record {
             topic: self.topic.clone(),
-            partition: None,
-            offset: None,
-            timestamp: None,
             key,
-            value: Datum::default(),
             headers: Vec::from_iter(header),
+            ..Record::default()
         };
         let tombstone = (event.operation == 'd' && self.has_tombstones).then(|| record.clone());
         record.value = Datum::new(self.envelope.clone(), event.into_value());

@@ -46,13 +46,13 @@ impl Url {
             Some(("postgresql", rest)) => {
                 let (address, parameters) = split(rest, config);
                 Ok(Self::Postgres(
-                    PostgresUrl::read(address, parameters)?.into(),
+                    PostgresUrl::read(address, parameters, config.verifies_tls)?.into(),
                 ))
             }
             Some((scheme @ ("mysql" | "mariadb"), rest)) => {
                 let (address, parameters) = split(rest, config);
                 Ok(Self::Mysql(
-                    MysqlUrl::read(scheme, address, parameters)?.into(),
+                    MysqlUrl::read(scheme, address, parameters, config.verifies_tls)?.into(),
                 ))
             }
             Some(("sqlite", file)) => Ok(Self::Sqlite(crate::sqlite_file::read(OPTION, file)?)),
@@ -64,7 +64,11 @@ impl Url {
 }
 
 impl PostgresUrl {
-    fn read(address: &str, mut parameters: Properties) -> Result<Self, InvalidOption> {
+    fn read(
+        address: &str,
+        mut parameters: Properties,
+        verifies_tls: bool,
+    ) -> Result<Self, InvalidOption> {
         let host = if address.starts_with("//") {
             ""
         } else {
@@ -79,7 +83,8 @@ impl PostgresUrl {
         };
         let default = match parameters.remove("ssl") {
             Some(ssl) if !ssl.eq_ignore_ascii_case("false") => "verify-full",
-            _ => "prefer",
+            Some(_) => "prefer",
+            None => mainstem_sinks::default_ssl_mode(&host, verifies_tls),
         };
         let mode = ssl_mode(parameters.remove("sslmode").as_deref().unwrap_or(default));
         let mode = mode.map_err(|error| problem(&error.to_string()))?;

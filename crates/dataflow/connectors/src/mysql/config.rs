@@ -24,7 +24,7 @@ pub const OPTIONS: &[OptionDef] = &[
         "The connector's id as a replica. No server and no other connector may have it. The default is a random one.",
     )
     .exclusive(),
-    OptionDef::new(
+    OptionDef::optional(
         "database.ssl.mode",
         Choice(&[
             "disabled",
@@ -37,8 +37,7 @@ pub const OPTIONS: &[OptionDef] = &[
             "verify-ca",
             "verify-full",
         ]),
-        "preferred",
-        "The TLS mode, by its MySQL or MariaDB name. Only the `verify` modes check the server's certificate.",
+        "The TLS mode, by its MySQL or MariaDB name. The default is `verify_identity`, and `preferred` for a server on this machine. Only the `verify` modes check the server's certificate.",
     ),
     shared::ROOT_CERTIFICATES,
     shared::CERTIFICATE,

@@ -108,8 +108,10 @@ impl Settings {
         );
         server.user = config.text("database.user").to_owned();
         server.password = config.get("database.password").map(str::to_owned);
-        server.ssl_mode = MysqlSslMode::parse(config.text("database.ssl.mode"))
-            .map_err(|error| InvalidOption::new("database.ssl.mode", error.to_string()))?;
+        let default = mainstem_sinks::default_ssl_mode(&server.host, config.verifies_tls);
+        server.ssl_mode =
+            MysqlSslMode::parse(config.get("database.ssl.mode").unwrap_or(default))
+                .map_err(|error| InvalidOption::new("database.ssl.mode", error.to_string()))?;
         server.roots = file("database.sslrootcert")?;
         server.identity = file("database.sslcert")?.zip(file("database.sslkey")?);
         Ok(Login {

@@ -305,12 +305,20 @@ impl Capture {
                 .or_default()
                 .push(format!("equality {column}"));
         }
+        let [server] = self.queries.row(MYSQL_IDENTITY).await?;
         let (settings, catalog) = (&self.settings, &self.history.catalog);
         let mut keyless = Vec::new();
         for (id, definition) in catalog.tables.iter().filter(|it| settings.captures(it.0)) {
             keyless.extend(definition.key().is_empty().then(|| id.to_string()));
             let table = self.tables.get(settings, catalog, id)?;
-            let own = remarks.remove(&id.to_string()).unwrap_or_default();
+            let mut own = remarks.remove(&id.to_string()).unwrap_or_default();
+            let captured = mainstem_sinks::CapturedTable {
+                topic: table.shape.topic.to_string(),
+                server: Some(server.clone()),
+                schema: id.database.clone(),
+                name: id.name.clone(),
+            };
+            own.push(captured.to_remark());
             (self.descriptions).update(&settings.rules, (&table.shape, own), records);
         }
         self.keyless = Some(keyless);

@@ -25,11 +25,10 @@ pub const OPTIONS: &[OptionDef] = &[
     ),
     OptionDef::optional("database.password", Password, "The user's password."),
     OptionDef::required("database.dbname", String, "The database to capture."),
-    OptionDef::new(
+    OptionDef::optional(
         "database.sslmode",
         Choice(&["disable", "prefer", "require", "verify-ca", "verify-full"]),
-        "prefer",
-        "Whether to use TLS. Only the `verify` modes check the server's certificate.",
+        "Whether to use TLS. The default is `verify-full`, and `prefer` for a server on this machine. Only the `verify` modes check the server's certificate.",
     ),
     options::ROOT_CERTIFICATES,
     options::CERTIFICATE,

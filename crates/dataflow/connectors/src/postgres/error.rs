@@ -31,7 +31,7 @@ pub enum CaptureError {
     #[error("lost the connection to PostgreSQL: {0}")]
     Disconnected(#[from] std::io::Error),
     #[error(
-        "can't open a session with PostgreSQL: {0}. Check database.sslmode and the certificates"
+        "can't open a session with PostgreSQL: {0}. Name the server's authority with database.sslrootcert, or set database.sslmode, which is sslmode in a URL: require accepts any certificate, and disable uses no TLS"
     )]
     Handshake(PgWireError),
     #[error(

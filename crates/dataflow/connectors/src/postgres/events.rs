@@ -1,9 +1,6 @@
 //! Turns rows and changes into the records of one batch.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
-use mainstem_plugin::{Datum, Header, Record, Value};
+use mainstem_plugin::{Datum, Header, Record, Unsent, Value};
 
 use super::captured_tables::Sighting;
 use super::error::Result;
@@ -21,8 +18,6 @@ pub struct Events<'a> {
     pub records: Vec<Record>,
     pub warnings: Vec<String>,
     pub sightings: Vec<Sighting>,
-    /// The topics of a source of SQL that got an update without one of its large values.
-    pub incomplete: BTreeSet<Arc<str>>,
     /// A table whose copy was interrupted.
     pub partial_table: Option<u32>,
     /// The index and the key of each record of that table. A record stays only if its row was copied.
@@ -39,7 +34,6 @@ impl<'a> Events<'a> {
             records: Vec::new(),
             warnings: Vec::new(),
             sightings: Vec::new(),
-            incomplete: BTreeSet::new(),
             partial_table: None,
             undecided: Vec::new(),
             messages: 0,
@@ -76,11 +70,27 @@ impl<'a> Events<'a> {
             {
                 let [deleted, created] = key_change_headers(table.key(old)?, table.key(new)?);
                 self.delete(table, at, old, Some(deleted))?;
-                self.create(table, at, new, Some(created))
+                let first = self.records.len();
+                self.create(table, at, new, Some(created))?;
+                let unsent = Unsent {
+                    old_key: Some(table.key(old)?),
+                    lacks_before: false,
+                    unchanged: table.unchanged(new),
+                };
+                self.mark(first, unsent);
+                Ok(())
             }
             Change::Update { old, new } => {
                 let value = self.envelope(table, at, 'u', old.as_deref(), Some(new))?;
-                self.push(table, new, value, None)
+                let first = self.records.len();
+                self.push(table, new, value, None)?;
+                let unsent = Unsent {
+                    old_key: None,
+                    lacks_before: old.as_ref().is_none_or(|it| table.may_be_partial(it)),
+                    unchanged: table.unchanged(new),
+                };
+                self.mark(first, unsent);
+                Ok(())
             }
         }
     }
@@ -129,7 +139,25 @@ impl<'a> Events<'a> {
             return Ok(());
         }
         let value = self.envelope(table, at, 'd', Some(row), None)?;
-        self.push(table, row, value, header)
+        let first = self.records.len();
+        self.push(table, row, value, header)?;
+        let unsent = Unsent {
+            old_key: None,
+            lacks_before: table.may_be_partial(row),
+            unchanged: Vec::new(),
+        };
+        self.mark(first, unsent);
+        Ok(())
+    }
+
+    /// Only the topics of a source of SQL keep the last version of each row.
+    fn mark(&mut self, index: usize, unsent: Unsent) {
+        if self.settings.tables_topic.is_some()
+            && (unsent.lacks_before || !unsent.unchanged.is_empty())
+            && let Some(record) = self.records.get_mut(index)
+        {
+            record.unsent = Some(Box::new(unsent));
+        }
     }
 
     fn envelope(
@@ -156,11 +184,6 @@ impl<'a> Events<'a> {
         value: Envelope,
         header: Option<Header>,
     ) -> Result<()> {
-        let is_missing =
-            |(at, cell): (usize, &Cell)| *cell == Cell::Unchanged && table.is_needed(at);
-        if self.settings.tables_topic.is_some() && row.iter().enumerate().any(is_missing) {
-            self.incomplete.insert(table.shape.topic.clone());
-        }
         let (first, key) = (self.records.len(), table.key(row)?);
         table.shape.emit(key, value, header, &mut self.records);
         if self.partial_table == Some(table.relation.oid) {

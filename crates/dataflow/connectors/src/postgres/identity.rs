@@ -6,6 +6,7 @@
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use super::captured_tables::Horizon;
 use super::catalog::{KeyEntry, Listing, PublicationEntry, TableEntry};
@@ -111,14 +112,12 @@ impl<'a> Survey<'a> {
         self.tables.iter().filter(|table| !table.is_partitioned)
     }
 
-    /// The identity that `replica.identity.autoset.values` wants for a table, or why it must not get it. `None` if nothing is to change.
+    /// The identity that a table should get, or why it must not. `None` if nothing is to change.
     pub fn autoset(
         &self,
         table: &TableEntry,
     ) -> Option<Result<&'a Identity, ReplicaIdentityError>> {
-        let (settings, name) = (self.settings, table.full_name());
-        let mut identities = settings.identities.iter();
-        let wanted = identities.find(|wanted| wanted.tables.is_match(&name))?;
+        let (settings, wanted) = (self.settings, self.wanted(table, present(table))?);
         let lost_its_index = table.identity == 'i' && matches!(present(table), OldRow::Missing);
         if !table.is_chosen(settings)
             || (table.lacks_key(settings) && !table.is_partition)
@@ -128,6 +127,28 @@ impl<'a> Survey<'a> {
         }
         let harm = self.harm(table, altered(table, wanted));
         Some(harm.map_or(Ok(wanted), Err))
+    }
+
+    /// The identity that the options name. Otherwise, a source of SQL changes only one with which deletes would lack the key.
+    fn wanted(&self, table: &TableEntry, old_row: OldRow) -> Option<&'a Identity> {
+        static FULL: LazyLock<Identity> = LazyLock::new(Identity::full);
+        let (settings, name) = (self.settings, table.full_name());
+        let mut identities = settings.identities.iter();
+        identities.find(|it| it.tables.is_match(&name)).or_else(|| {
+            let key = table.keys.iter().find(|key| key.is_primary)?;
+            let has_key = match old_row {
+                OldRow::Missing => false,
+                OldRow::Full => true,
+                OldRow::Key(sent) => {
+                    covers(sent, &key.columns)
+                        && !settings.has_custom_key(&name)
+                        && !sent.iter().any(|it| {
+                            table.computed.contains(it) && !table.generated.contains_key(it)
+                        })
+                }
+            };
+            (settings.owns_publication() && !has_key).then(|| &*FULL)
+        })
     }
 
     /// The replica identity error that a table would have in any publication.

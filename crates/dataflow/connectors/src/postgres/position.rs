@@ -8,6 +8,7 @@ use pgwire_replication::Lsn;
 use serde_json::{Map, Value as Json};
 
 use super::error::{CaptureError, Gap, Result};
+use super::settings::Settings;
 
 /// Every transaction that commits before `lsn` is done. So are the first `changes_done` changes of the one that commits at `lsn`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,6 +19,15 @@ pub struct Position {
     pub copied: Option<Copied>,
     /// `None` in an offset that Debezium or a user wrote.
     pub server: Option<ServerId>,
+    pub created: Created,
+}
+
+/// What the connector has created in the database, and removes when it is deleted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Created {
+    pub slot: Option<String>,
+    /// Its oid.
+    pub publication: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -131,6 +141,12 @@ impl Position {
             set("system_id", server.system.as_str().into());
             set("timeline", server.timeline.into());
         }
+        if let Some(slot) = &self.created.slot {
+            set("created_slot", slot.as_str().into());
+        }
+        if let Some(oid) = self.created.publication {
+            set("created_publication", oid.into());
+        }
         if let Some(copied) = &self.copied {
             set("snapshot", "INITIAL".into());
             set("snapshot_completed", false.into());
@@ -175,8 +191,17 @@ impl Position {
                 system: system.to_owned(),
                 timeline,
             }),
+            created: Created {
+                slot: text("created_slot").map(str::to_owned),
+                publication: number("created_publication"),
+            },
         })
     }
+}
+
+/// The source partition under which the position is stored.
+pub fn partition(settings: &Settings) -> Map<String, Json> {
+    Map::from_iter([("server".to_owned(), settings.prefix.as_str().into())])
 }
 
 pub fn parse_lsn(text: &str) -> Result<Lsn> {

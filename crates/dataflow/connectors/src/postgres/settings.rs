@@ -31,6 +31,17 @@ pub struct Identity {
     pub index: String,
 }
 
+impl Identity {
+    pub fn full() -> Self {
+        Self {
+            tables: Regex::new("").expect("an empty pattern is valid"),
+            code: 'f',
+            sql: "FULL".to_owned(),
+            index: String::new(),
+        }
+    }
+}
+
 pub struct Settings {
     rules: Rules,
     pub database: String,
@@ -95,7 +106,8 @@ impl Settings {
             path.map(|path| files.permit(option, path)).transpose()
         };
         let host = config.text("database.hostname").to_owned();
-        let mode = mainstem_sinks::ssl_mode(config.text("database.sslmode"));
+        let default = mainstem_sinks::default_ssl_mode(&host, config.verifies_tls);
+        let mode = mainstem_sinks::ssl_mode(config.get("database.sslmode").unwrap_or(default));
         let tls = TlsConfig {
             mode: mode
                 .map_err(|error| InvalidOption::new("database.sslmode", error.to_string()))?,

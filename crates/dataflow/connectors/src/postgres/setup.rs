@@ -1,9 +1,10 @@
-//! What a database needs before `CREATE SOURCE`, and what `DROP SOURCE` removes from it.
+//! What a database needs before `CREATE SOURCE`, and what `DROP SOURCE` or the deletion of a connector removes from it.
 
-use mainstem_plugin::{Context, Error};
+use mainstem_plugin::{Context, Error, SourceOffset};
 
 use super::error::{CaptureError, Result};
 use super::limits::{DISCARD_PAUSE, DISCARD_TRIES, LOCK_REFUSALS_MAX};
+use super::position::{Position, partition};
 use super::session::{Login, Session, commas, identifier, literal};
 use super::settings::Settings;
 use super::startup::drop_slot;
@@ -132,16 +133,7 @@ pub async fn discard(context: Context) -> Result<(), Error> {
     );
     let dropped = async {
         let mut session = Session::for_queries(&login).await?;
-        // The server notices a moment later that the task has closed its stream.
-        for _ in 0..DISCARD_TRIES {
-            match catalog::slot(&mut session, &settings.slot).await? {
-                Some(slot) if slot.process.is_some() => tokio::time::sleep(DISCARD_PAUSE).await,
-                Some(_) | None => break,
-            }
-        }
-        if catalog::slot(&mut session, &settings.slot).await?.is_some() {
-            drop_slot(&mut session, &settings).await?;
-        }
+        drop_closed_slot(&mut session, &settings).await?;
         let left = reset_identities(&mut session, &settings).await?;
         session.execute(&publication).await.map(|()| left)
     };
@@ -155,6 +147,74 @@ pub async fn discard(context: Context) -> Result<(), Error> {
             literal(&settings.slot)
         ))),
     }
+}
+
+/// Drops the slot and the publication, as far as the connector has created them.
+pub async fn delete(context: Context, offsets: Vec<SourceOffset>) -> Result<(), Error> {
+    let settings = Settings::new(&context.config)?;
+    // The connector of a source of SQL returns, until `DROP SOURCE` discards it.
+    if settings.owns_publication() {
+        return Ok(());
+    }
+    let left = |cause: &str| {
+        let slot = literal(&settings.slot);
+        Error::fatal(format!(
+            "the replication slot {cause}. It can fill PostgreSQL's disk; to drop it: SELECT pg_drop_replication_slot({slot})"
+        ))
+    };
+    let stored = offsets
+        .iter()
+        .find(|it| it.partition == partition(&settings));
+    let stored = stored.and_then(|it| Position::from_offset(&it.offset).ok());
+    let Some(stored) = stored.filter(|it| it.created.slot.as_ref() == Some(&settings.slot)) else {
+        return Err(left(
+            "stays, because the connector isn't known to have created it",
+        ));
+    };
+    let login = settings.login(&context.files)?;
+    let dropped = async {
+        let mut session = Session::for_queries(&login).await?;
+        let [system] = session
+            .row("SELECT system_identifier FROM pg_control_system()")
+            .await?;
+        if stored.server.is_none_or(|it| it.system != system) {
+            return Ok(false);
+        }
+        drop_closed_slot(&mut session, &settings).await?;
+        // PostgreSQL doesn't know which publications the reader of another slot uses.
+        let [others] = session
+            .row("SELECT count(*) FROM pg_replication_slots WHERE database = current_database()")
+            .await?;
+        let found = publication::oid(&mut session, &settings)
+            .await?
+            .map(u64::from);
+        if others == "0" && found.is_some() && found == stored.created.publication {
+            session
+                .execute(&format!(
+                    "DROP PUBLICATION {}",
+                    identifier(&settings.publication)
+                ))
+                .await?;
+        }
+        Ok::<_, CaptureError>(true)
+    };
+    match dropped.await {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(left("is on another server")),
+        Err(error) => Err(left(&format!("may be left ({error})"))),
+    }
+}
+
+async fn drop_closed_slot(session: &mut Session, settings: &Settings) -> Result<()> {
+    // The server notices a moment later that the task has closed its stream.
+    for _ in 0..DISCARD_TRIES {
+        match catalog::slot(session, &settings.slot).await? {
+            Some(slot) if slot.process.is_some() => tokio::time::sleep(DISCARD_PAUSE).await,
+            Some(_) => break,
+            None => return Ok(()),
+        }
+    }
+    drop_slot(session, settings).await
 }
 
 /// Returns the statements that got no lock.

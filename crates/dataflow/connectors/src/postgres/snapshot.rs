@@ -259,6 +259,13 @@ impl Scan {
         if self.entry.is_inherited {
             remarks.push("inherited".to_owned());
         }
+        let table = mainstem_sinks::CapturedTable {
+            topic: self.table.shape.topic.to_string(),
+            server: None,
+            schema: self.entry.schema.clone(),
+            name: self.entry.name.clone(),
+        };
+        remarks.push(table.to_remark());
         (&self.table.shape, remarks)
     }
 

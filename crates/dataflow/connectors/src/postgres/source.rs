@@ -7,14 +7,14 @@
 //! | | open | streaming |
 //! | | | the copy has just ended, new tables were just found, or `initial_only` is done |
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use mainstem_plugin::{Batch, Context, Error, Pending, Record, Source, SourceOffset, TopicDrift};
 use mainstem_sinks::CapturedDatabase;
 use pgwire_replication::Lsn;
-use serde_json::{Map, Value as Json};
 use tokio::time::Instant;
 
 use super::captured_tables::CapturedTables;
@@ -25,7 +25,7 @@ use super::events::Events;
 use super::facts::Facts;
 use super::hold::Hold;
 use super::monitor::{Monitor, log_new};
-use super::position::{Copied, Position};
+use super::position::{Copied, Position, partition};
 use super::session::{Login, Session};
 use super::settings::{Settings, SnapshotMode};
 use super::snapshot::{Scan, Snapshot};
@@ -160,10 +160,8 @@ impl Capture {
             mut records,
             warnings,
             sightings,
-            incomplete,
             ..
         } = events;
-        reader.captured_tables.note_incomplete(&incomplete);
         let has_sightings = !sightings.is_empty() && settings.tables_topic.is_some();
         for sighting in sightings {
             reader.captured_tables.note(settings, sighting);
@@ -358,6 +356,11 @@ impl Source for Capture {
         &self.drifted
     }
 
+    fn note_incomplete(&mut self, topics: &BTreeSet<Arc<str>>) -> Vec<SourceOffset> {
+        self.reader.captured_tables.note_incomplete(topics);
+        self.take_offsets()
+    }
+
     fn end_drifts(&mut self, topics: &[String]) {
         for topic in topics {
             self.reader
@@ -532,8 +535,4 @@ impl Reader {
 
 fn is_done(settings: &Settings, position: &Position) -> bool {
     settings.snapshot == SnapshotMode::InitialOnly && position.copied.is_none()
-}
-
-fn partition(settings: &Settings) -> Map<String, Json> {
-    Map::from_iter([("server".to_owned(), settings.prefix.as_str().into())])
 }

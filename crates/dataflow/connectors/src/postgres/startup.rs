@@ -26,6 +26,12 @@ pub async fn prepare(
         available.server.clone(),
         available.slot.as_ref().ok().copied(),
     );
+    let of_server = stored.as_ref().filter(|it| {
+        it.server
+            .as_ref()
+            .is_some_and(|it| it.system == server.system)
+    });
+    let mut created = of_server.map(|it| it.created.clone()).unwrap_or_default();
     let resumed = match stored {
         Some(position) => {
             resume(replication, settings, position, available, captured_tables).await?
@@ -36,11 +42,20 @@ pub async fn prepare(
     if settings.is_recovered && resumed.is_none() && confirmed.is_some() {
         captured_tables.note_recovery();
     }
+    let had_publication = publication::oid(replication, settings).await?.is_some();
     // Decoding looks up the publication as it was at each change, so it must be older than the slot.
     publication::prepare(replication, settings, resumed.as_ref()).await?;
+    if !had_publication {
+        created.publication = publication::oid(replication, settings)
+            .await?
+            .map(u64::from);
+    }
     let slot_lsn = match confirmed {
         Some(lsn) => lsn,
-        None => create_slot(replication, settings).await?,
+        None => {
+            created.slot = Some(settings.slot.clone());
+            create_slot(replication, settings).await?
+        }
     };
     // Without the option, a slot stays as its administrator made it.
     if settings.config.boolean("slot.failover") {
@@ -53,7 +68,7 @@ pub async fn prepare(
         copied: Some(Copied::default()),
         ..Position::default()
     });
-    position.server = Some(server);
+    (position.server, position.created) = (Some(server), created);
     if settings.snapshot == SnapshotMode::NoData {
         position.copied = None;
     }

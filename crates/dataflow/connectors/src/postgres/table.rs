@@ -38,6 +38,8 @@ struct Column {
     unchanged: Value,
     /// What stands for [`Cell::NotSent`].
     not_sent: Value,
+    /// True if nothing restores an unchanged value that has no placeholder.
+    loses_unchanged: bool,
     /// The warning for the first NULL.
     null_warning: Option<String>,
 }
@@ -106,6 +108,24 @@ impl Table {
         columns.map(|column| column.unchanged.clone()).collect()
     }
 
+    /// The places of the fields that an update has left out.
+    pub fn unchanged(&self, row: &[Cell]) -> Vec<usize> {
+        let columns = self.value.columns.iter().enumerate();
+        let found = columns.filter(|(_, it)| row.get(it.index) == Some(&Cell::Unchanged));
+        found.map(|(at, _)| at).collect()
+    }
+
+    /// True if an old row may have only its key. A partition sends nulls for the rest if its parent has `REPLICA IDENTITY FULL`.
+    pub fn may_be_partial(&self, old: &[Cell]) -> bool {
+        let others = || {
+            let columns = self.value.columns.iter();
+            let columns = columns.filter(|it| self.key_indexes().all(|index| index != it.index));
+            columns.filter_map(|it| old.get(it.index))
+        };
+        others().any(|it| *it == Cell::NotSent)
+            || (others().next().is_some() && others().all(|it| *it == Cell::Null))
+    }
+
     pub fn key_indexes(&self) -> impl Iterator<Item = usize> {
         self.key.columns.iter().map(|column| column.index)
     }
@@ -151,9 +171,11 @@ impl Column {
             .as_ref()
             .and_then(|sql| mapping.default_value(sql));
         let name = settings.field_name(&entry.name);
+        let unchanged = mapping.placeholder(config.text("unavailable.value.placeholder"));
         Self {
             index,
-            unchanged: mapping.placeholder(config.text("unavailable.value.placeholder")),
+            loses_unchanged: unchanged.is_null() && settings.tables_topic.is_none(),
+            unchanged,
             not_sent: match entry.is_required {
                 true => schema.default.as_ref().unwrap_or(&mapping.zero).clone(),
                 false => Value::Null,
@@ -191,6 +213,7 @@ impl Projection {
             field,
             unchanged,
             not_sent,
+            loses_unchanged,
             null_warning,
         } in &mut self.columns
         {
@@ -215,7 +238,7 @@ impl Projection {
                     Value::Null
                 }
                 Some(Cell::Unchanged) => {
-                    if unchanged.is_null() {
+                    if *loses_unchanged {
                         let (table, name) = (relation.full_name(), &field.name);
                         warnings.push(format!(
                             "an unchanged value of {table}.{name} became null, because its type has no placeholder. \

@@ -82,7 +82,7 @@ impl Output {
     /// Writes a record without headers, unless the output is full.
     #[inline]
     pub fn write(&mut self, record: &NewRecord<'_>) {
-        debug_assert!(record.headers.is_empty(), "results have no headers");
+        debug_assert!(record.headers.is_empty(), "results share their headers");
         let size = OUTPUT_RECORD_OVERHEAD + content_bytes(record);
         match self.room.checked_sub(size) {
             Some(room) if !self.is_full => {
@@ -91,6 +91,11 @@ impl Output {
             }
             _ => self.is_full = true,
         }
+    }
+
+    /// Gives every record these headers.
+    pub fn set_headers(&mut self, headers: mainstem_client::HeaderSlices<'static>) {
+        self.records.headers = headers;
     }
 
     /// Adds what was written to another output, and what was rejected there.

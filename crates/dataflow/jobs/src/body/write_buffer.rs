@@ -3,15 +3,16 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use mainstem_client::{BorrowedRecord, NewRecord, PackedRecords};
+use mainstem_client::{BorrowedRecord, HeaderSlices, NewRecord, PackedRecords};
 use mainstem_protocol::Str;
 use mainstem_protocol::hash::partition_of_key;
 
 use crate::limits::WRITE_BLOCK_BYTES;
 
-/// Records without their headers, in order.
+/// Records in order. They all have the same headers.
 #[derive(Debug, Default)]
 pub(crate) struct WriteBuffer {
+    pub(crate) headers: HeaderSlices<'static>,
     blocks: Vec<Block>,
 }
 
@@ -112,7 +113,10 @@ impl WriteBuffer {
     pub(crate) fn iter(&self) -> impl Iterator<Item = NewRecord<'_>> {
         self.blocks.iter().flat_map(|block| {
             let entries = block.entries.iter();
-            entries.map(|it| it.record(&block.topic, &block.bytes))
+            entries.map(|it| NewRecord {
+                headers: self.headers,
+                ..it.record(&block.topic, &block.bytes)
+            })
         })
     }
 

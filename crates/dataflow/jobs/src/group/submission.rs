@@ -94,7 +94,7 @@ impl Records {
             timestamp: record.timestamp,
             key: record.key,
             value: record.value,
-            headers: &[],
+            headers: self.results.headers,
         });
         let others = self
             .others

@@ -7,6 +7,7 @@ mod error;
 mod gaps;
 mod lent;
 pub(crate) mod list;
+mod local;
 mod space;
 #[cfg(test)]
 mod tests;
@@ -20,6 +21,7 @@ use mainstem_stdx::lock;
 pub use self::error::DiskError;
 use self::gaps::Gaps;
 use self::lent::Lent;
+pub use self::local::LocalMap;
 use self::space::Directory;
 pub use self::space::StateSpace;
 use self::tree::Tree;

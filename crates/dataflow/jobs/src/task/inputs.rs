@@ -51,6 +51,8 @@ pub(crate) struct Left<'a> {
     pub(crate) skipped: u64,
     /// See [`JobLog::rejoin`].
     pub(crate) ends: &'a BTreeMap<TopicPartition, i64>,
+    /// The offsets of the job's group, if a position is before the start of its log. See [`PositionOverride::unconfirmed_gap`].
+    pub(crate) published: &'a PartitionOffsets,
 }
 
 /// Where a partition continues, if that isn't its stored position.
@@ -96,6 +98,18 @@ impl PositionOverride {
 
     pub fn goes_back(&self) -> bool {
         self.next < self.stored
+    }
+
+    /// Describes the deleted records that this would skip, unless a user has agreed. Users do that by moving the offset of the job's group
+    /// to the log start. The job itself never publishes an offset after its position.
+    pub fn unconfirmed_gap(&self, published: &PartitionOffsets) -> Option<String> {
+        let ((topic, index), last) = (&self.place, self.next - 1);
+        (!self.goes_back() && published.get(&self.place) != Some(&self.next)).then(|| {
+            format!(
+                "offsets {} to {last} of {topic}-{index} were deleted before they were read",
+                self.stored
+            )
+        })
     }
 
     /// Finds for [`Self::of`] where the history of each stored position ends in this log. Fails if one belongs to a later site.
@@ -201,7 +215,7 @@ impl Inputs {
         }
     }
 
-    /// Continues where the job's last step ended, and reports records that were deleted since.
+    /// Continues where the job's last step ended. Fails if records were deleted since, unless a user has agreed to skip them.
     ///
     /// Fails if a table that was read is another one now: the state has its rows, and no record will ever delete them.
     pub(crate) fn open(
@@ -240,10 +254,20 @@ impl Inputs {
             }
             for (partition, range) in &topic.partitions {
                 let place = (topic.name.clone(), *partition);
-                let mut next = known.next(topic, *partition).unwrap_or(range.start);
+                // A sink stores no position before its first row, but its group has one.
+                let published = left.published.get(&place).copied();
+                let lost = published.filter(|it| (0..range.start).contains(it));
+                let mut next = known
+                    .next(topic, *partition)
+                    .or(lost)
+                    .unwrap_or(range.start);
                 if let Some(jump) =
                     PositionOverride::of(&place, range, next, left.ends.get(&place).copied())
                 {
+                    if let Some(gap) = jump.unconfirmed_gap(left.published) {
+                        let job = job.name.clone();
+                        return Err(JobError::Overtaken { job, gap });
+                    }
                     inputs.skipped += (jump.next - next).max(0).unsigned_abs();
                     let loss = Problem::new(ProblemKind::RecordsLost, jump.warning.clone());
                     status.report(loss.reported_by(&job.name));

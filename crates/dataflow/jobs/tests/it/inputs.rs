@@ -23,8 +23,22 @@ fn finish(log: &MemoryLog) -> JobStatus {
     status
 }
 
+/// Agrees that the job continues at this offset of partition 0.
+fn confirm(log: &MemoryLog, start: i64) {
+    let (group, offsets) = (
+        Job::new("totals", &[]).id(),
+        [(("numbers".into(), 0), start)].into(),
+    );
+    block_on(mainstem_jobs::JobLog::publish(
+        &mut log.client(Faults::None),
+        &group,
+        &offsets,
+    ))
+    .unwrap();
+}
+
 #[test]
-fn deleted_records_are_counted() {
+fn deleted_records_stop_the_job_and_are_counted_after_a_confirmation() {
     let log = totals::log(10);
     finish(&log);
     totals::write(&log, 10..40);
@@ -32,6 +46,19 @@ fn deleted_records_are_counted() {
     let end = records.filter(|record| record.partition == 0);
     let end = i64::try_from(end.count()).unwrap();
     log.delete_before("numbers", 0, end);
+    for run_number in 0..2 {
+        let (job, status) = (Job::new("totals", &["numbers"]), JobStatus::default());
+        status.set_run(run_number);
+        status.finish();
+        let error =
+            block_on(run(&mut log.client(Faults::None), &job, || Totals, &status)).unwrap_err();
+        assert!(
+            matches!(error, mainstem_jobs::JobError::Overtaken { .. }),
+            "{error}"
+        );
+        assert_eq!(status.read(), 0);
+    }
+    confirm(&log, end);
     let status = finish(&log);
     let problem = status.problem().unwrap();
     assert!(problem.contains("records are lost"), "{problem}");
@@ -57,6 +84,7 @@ fn a_recovery_doesnt_hide_that_records_are_lost() {
         let records = log.records("numbers").into_iter();
         let end = records.filter(|record| record.partition == 0).count();
         log.delete_before("numbers", 0, i64::try_from(end).unwrap());
+        confirm(&log, i64::try_from(end).unwrap());
         let status = JobStatus::default();
         status.finish();
         let mut client = log.client(Faults::Once {

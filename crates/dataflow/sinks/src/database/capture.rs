@@ -2,7 +2,7 @@
 //!
 //! The servers identify themselves, so the spelling of a URL doesn't matter.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use super::Driver;
 use super::dialect::DatabaseDialect;
 use super::scan::{text_literal, texts};
 use super::writers::split;
-use crate::SinkError;
+use crate::{CapturedTable, SinkError, TableCopyJob};
 
 /// The tables in which sinks keep their positions. A source that captured one would get a change for each of its own commits.
 pub const POSITION_TABLES: [&str; 3] = [
@@ -91,34 +91,67 @@ pub(super) async fn check(
     }
 }
 
-/// The same for a job, which has only its topic. The source `shop` of the topic `shop.orders` has a slot and a publication such as
-/// `mainstem_shop_7`. Neither a dump nor a base backup has the slot, so only the source's own database has both.
-pub(super) async fn check_topic(
+/// The same for a job. The sink of a view may write to other tables of the source than those that its rows come from.
+pub(super) async fn check_job(
     driver: &mut dyn Driver,
-    topic: &str,
+    job: &TableCopyJob,
     table: &str,
 ) -> Result<Option<String>, SinkError> {
-    let (Some((source, _)), dialect @ DatabaseDialect::Postgres) =
-        (topic.split_once('.'), driver.dialect())
-    else {
-        return Ok(None);
+    let (schema, name) = split(driver.dialect(), table);
+    let is_meant = |it: &CapturedTable| {
+        it.name.eq_ignore_ascii_case(name)
+            && schema.is_none_or(|schema| it.schema.eq_ignore_ascii_case(schema))
+    };
+    // For each source: whether the table may be one that the rows come from.
+    let mut sources = BTreeMap::from_iter(job.topic.split_once('.').map(|it| (it.0, true)));
+    for it in &job.upstream {
+        match (&it.server, it.topic.split_once('.')) {
+            (Some(server), _) if is_meant(it) => {
+                let (server, databases) = (server.clone(), [it.schema.clone()].into());
+                check(
+                    driver,
+                    &CapturedDatabase::Mysql { server, databases },
+                    &[table.to_owned()],
+                )
+                .await?;
+            }
+            (None, Some((source, _))) => *sources.entry(source).or_default() |= is_meant(it),
+            _ => {}
+        }
+    }
+    let mut comment = None;
+    for (source, is_suspect) in sources {
+        for publication in publications(driver, source).await? {
+            if is_suspect {
+                check_unpublished(driver, &publication, &[table.to_owned()]).await?;
+            }
+            comment = Some(copy_comment(&publication));
+        }
+    }
+    Ok(comment)
+}
+
+/// The source `shop` has a slot and a publication such as `mainstem_shop_7`. Neither a dump nor a base backup has the slot, so only the
+/// source's own database has both.
+async fn publications(driver: &mut dyn Driver, source: &str) -> Result<Vec<String>, SinkError> {
+    let dialect @ DatabaseDialect::Postgres = driver.dialect() else {
+        return Ok(Vec::new());
     };
     let start = text_literal(dialect, &format!("mainstem_{source:.30}_"));
     let sql = format!(
         "SELECT pubname::text FROM pg_publication WHERE rtrim(pubname::text, '0123456789') = {start}"
     );
-    let mut comment = None;
+    let mut found = Vec::new();
     for [publication] in texts(driver, &sql).await? {
         let slot = format!(
             "SELECT slot_name::text FROM pg_replication_slots WHERE slot_name = {} AND database = current_database()",
             text_literal(dialect, &publication)
         );
         if !texts::<1>(driver, &slot).await?.is_empty() {
-            check_unpublished(driver, &publication, &[table.to_owned()]).await?;
-            comment = Some(copy_comment(&publication));
+            found.push(publication);
         }
     }
-    Ok(comment)
+    Ok(found)
 }
 
 async fn check_unpublished(

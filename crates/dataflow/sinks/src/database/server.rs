@@ -57,7 +57,17 @@ impl PostgresServer {
         }
         // The driver doesn't know the modes that verify.
         let mut config: Config = without_ssl_mode(url).parse()?;
-        let mode = match ssl_mode(parameter(url, "sslmode").unwrap_or("prefer"))? {
+        let addresses = config.get_hostaddrs().iter().map(ToString::to_string);
+        let names = config.get_hosts().iter().filter_map(|it| match it {
+            Host::Tcp(name) => Some(name.clone()),
+            Host::Unix(_) => None,
+        });
+        // One host on another machine is enough, because `verify-full` sorts after `prefer`.
+        let default = names
+            .chain(addresses)
+            .map(|it| super::tls::default_ssl_mode(&it, true))
+            .max();
+        let mode = match ssl_mode(parameter(url, "sslmode").or(default).unwrap_or("prefer"))? {
             // We can't bind a login to its channel. A verified certificate also rules out a man in the middle.
             _ if config.get_channel_binding() == ChannelBinding::Require => {
                 config.channel_binding(ChannelBinding::Disable);
@@ -165,6 +175,19 @@ impl PostgresServer {
     }
 }
 
+/// Adds `sslmode=prefer` to a URL of PostgreSQL or MySQL that names no mode.
+pub fn with_optional_tls(url: &str) -> String {
+    let query = split_query(url).1.to_ascii_lowercase();
+    match (
+        query.contains("sslmode=") || query.contains("ssl-mode="),
+        query.is_empty(),
+    ) {
+        (true, _) => url.to_owned(),
+        (false, true) => format!("{}?sslmode=prefer", url.trim_end_matches('?')),
+        (false, false) => format!("{url}&sslmode=prefer"),
+    }
+}
+
 /// Removes `sslmode` from a URL.
 pub fn without_ssl_mode(url: &str) -> String {
     let (place, query) = split_query(url);
@@ -215,7 +238,7 @@ mod tests {
     #[test]
     fn the_url_and_the_roots_choose_the_mode() {
         for (url, has_roots, wanted) in [
-            ("db/shop", false, "Some(Prefer)"),
+            ("db/shop", false, "Some(VerifyFull)"),
             ("db/shop", true, "Some(VerifyFull)"),
             ("db/shop?sslmode=require", false, "Some(Require)"),
             ("db/shop?sslmode=require", true, "Some(VerifyFull)"),
@@ -228,9 +251,13 @@ mod tests {
                 false,
                 "Some(VerifyFull)",
             ),
-            ("a:?sslmode=disable&@db", false, "Some(Prefer)"),
+            ("a:?sslmode=disable&@db", false, "Some(VerifyFull)"),
+            ("localhost/shop", false, "Some(Prefer)"),
+            ("[::1]/shop", false, "Some(Prefer)"),
+            ("db/shop?sslmode=prefer", false, "Some(Prefer)"),
             ("/shop?host=/run&sslmode=require", false, "None"),
-            ("a,b/shop", false, "None"),
+            ("a,b/shop", false, "TlsNeedsOneHost"),
+            ("a,b/shop?sslmode=prefer", false, "None"),
             ("a,b/shop?sslmode=require", false, "TlsNeedsOneHost"),
             ("db?hostaddr=10.0.0.1", true, "TlsNeedsOneHost"),
             ("db?sslmode=on", false, "UnknownSslMode"),

@@ -145,10 +145,8 @@ impl Database {
                 Claim::Connector(claims) => claims.claim(&mut *self.driver, partitions).await,
                 Claim::Job(claim) => {
                     let driver = &mut *self.driver;
-                    if let Some(Partition { topic, .. }) = partitions.first().map(|it| &**it) {
-                        self.comment =
-                            capture::check_topic(driver, topic, &claim.table.name).await?;
-                    }
+                    self.comment =
+                        capture::check_job(driver, &claim.job, &claim.table.name).await?;
                     claim.claim(driver, partitions).await
                 }
             }

@@ -60,6 +60,7 @@ fn open_as(name: &str, dir: &tempfile::TempDir, layout: &RowLayout) -> TopicTabl
         topic_id: "a".to_owned(),
         refills: false,
         narrower: Vec::new(),
+        upstream: Vec::new(),
     };
     let (table, files) = (options(dir), Files::Anywhere);
     let form = crate::LakeForm::default();

@@ -37,6 +37,7 @@ pub fn job(name: &str) -> TableCopyJob {
         topic_id: "a".to_owned(),
         refills: false,
         narrower: Vec::new(),
+        upstream: Vec::new(),
     }
 }
 

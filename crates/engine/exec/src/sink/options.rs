@@ -181,6 +181,8 @@ impl SinkJob {
             has_zoned_times,
             refills_from: None,
             narrower: Vec::new(),
+            verifies_tls: true,
+            upstream: Vec::new(),
             outgrowth: None,
             dead_letters,
             reconcile,

@@ -53,7 +53,12 @@ pub(super) fn statement(input: &mut Input<'_>, add: AddColumns) -> Result<Statem
     ];
     for (word, control) in controls {
         if input.take(word) {
-            return Ok(Statement::Control(control, input.table_name()?));
+            let name = input.table_name()?;
+            let skips = control == Control::Restart && input.take("CONFIRMED");
+            return Ok(Statement::Control(
+                if skips { Control::Skip } else { control },
+                name,
+            ));
         }
     }
     if input.take("REBUILD") {

@@ -89,6 +89,7 @@ impl ViewBody {
             named(&changes.added)?,
             named(&changes.removed)?.project(&self.key)?,
         );
+        output.set_headers(self.headers);
         let (avro, room) = (self.avro, output.room());
         let old_keys = threads.try_map(threads.pieces(removed.num_rows()), |piece| {
             let mut keys = RowEncoder::new(&removed, avro.and_then(|ids| ids.key))?;

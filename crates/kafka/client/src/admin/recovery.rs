@@ -24,6 +24,11 @@ pub struct Recovery {
 }
 
 impl Cluster {
+    /// False for Apache Kafka and other brokers.
+    pub async fn is_mainstem(&self) -> Result<bool, ClientError> {
+        Ok(self.recovery().await?.is_some())
+    }
+
     /// `None` for other systems and older releases.
     pub fn recovery(&self) -> BoxFuture<'_, Result<Option<Recovery>, ClientError>> {
         Box::pin(retry(self.deadline(), move || async move {

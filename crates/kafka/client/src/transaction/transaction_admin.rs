@@ -87,6 +87,8 @@ pub struct ProducerDetail {
     pub coordinator_epoch: Option<i32>,
     /// Timestamp of its last batch.
     pub last_timestamp: i64,
+    /// The sequence of its last record.
+    pub last_sequence: i32,
     /// First offset of its open transaction.
     pub open_since: Option<i64>,
 }
@@ -117,6 +119,7 @@ impl From<ProducerState> for ProducerDetail {
             epoch: found.producer_epoch,
             coordinator_epoch: Some(found.coordinator_epoch).filter(|epoch| *epoch >= 0),
             last_timestamp: found.last_timestamp,
+            last_sequence: found.last_sequence,
             open_since: Some(found.current_txn_start_offset).filter(|offset| *offset >= 0),
         }
     }

@@ -108,5 +108,6 @@ pub(crate) fn split_retention(
     RetentionPolicy::Tiered {
         retention_ms,
         retention_bytes,
+        first_held: i64::MAX,
     }
 }

@@ -21,7 +21,8 @@ use mainstem_storage::RecoveryRepair;
 use super::recoveries::configure_mirror;
 use crate::bucket::Bucket;
 use crate::config::{
-    BrokerProperties, effective, log_config, split_retention, warn_of_idle_values,
+    BrokerProperties, effective, has_default_retention, log_config, split_retention,
+    warn_of_idle_values,
 };
 use crate::data_dir::housekeeping::Housekeeping;
 use crate::data_dir::log_dirs::{DataDirError, LogDirs};
@@ -412,6 +413,7 @@ impl Applier {
     ) {
         let own = image.config(&ConfigResource::topic(&topic.name));
         let mut config = log_config(properties, own.map(|own| &**own));
+        let yields = has_default_retention(properties, own.map(|own| &**own));
         let contract = own.and_then(|own| Contract::of(&topic.name, own).map(Arc::new));
         // A directory from Apache Kafka can have the property without a bucket.
         let has_tiers = self.bucket.is_some() || image.feature(TIER_FEATURE) > 0;
@@ -432,6 +434,7 @@ impl Applier {
                 head: head_store::head(image, partition.id()).unwrap_or_default(),
                 place: self.bucket.clone().map(place),
             });
+            partition.set_retention_yields(yields);
             partition.configure(config.clone(), tier);
             partition.set_contract(contract.clone());
         }

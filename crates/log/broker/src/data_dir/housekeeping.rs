@@ -14,9 +14,10 @@ use mainstem_storage::Tails;
 use crate::config::BrokerProperties;
 use crate::data_dir::ballast;
 use crate::data_dir::log_dirs::LogDirs;
+use crate::data_dir::retention::RetentionPass;
 use crate::data_dir::space::DiskSpace;
-use crate::limits::{CHECKPOINT, DISK_LOOK, PRODUCER_EXPIRY};
-use crate::replica::partition::{ExhaustedResource, PartitionError};
+use crate::limits::{CHECKPOINT, DISK_LOOK, DISK_LOW_RETENTION, PRODUCER_EXPIRY};
+use crate::observe::holds::{HoldSource, Holds};
 use crate::replica::partitions::Partitions;
 use crate::runtime::clock::now_ms;
 use crate::runtime::trusted_clock::TrustedClock;
@@ -27,6 +28,7 @@ const FAR_AWAY: Duration = Duration::from_secs(3_600 * 24 * 365);
 #[derive(Debug)]
 enum Chore {
     RemoveDir(PathBuf),
+    Retain(Holds),
     Stop,
 }
 
@@ -42,7 +44,7 @@ pub(crate) struct Housekeeping {
 pub(crate) struct Chores(Receiver<Chore>, Arc<AtomicBool>);
 
 pub(crate) fn mailbox() -> (Housekeeping, Chores) {
-    // Bound: one chore for each renamed directory on disk.
+    // Bound: one chore for each renamed directory on disk, and one for each check of the retention.
     let (chores, receiver) = channel();
     let stopping = Arc::new(AtomicBool::new(false));
     let chores = Housekeeping {
@@ -76,6 +78,11 @@ pub(crate) struct Housekeeper {
     /// A member writes its ballast soon after its start. A standalone node waits for a checkpoint, because many run only briefly.
     pub(crate) is_member: bool,
     pub(crate) has_ballast: Cell<bool>,
+    pub(crate) holds: Option<Arc<dyn HoldSource>>,
+    /// Holds arrive there.
+    pub(crate) mailbox: Housekeeping,
+    /// When a lack of space last caused a check of the retention.
+    pub(crate) made_room: Cell<Option<Instant>>,
 }
 
 impl Housekeeper {
@@ -97,6 +104,7 @@ impl Housekeeper {
                         tracing::warn!(path = %path.display(), %error, "can't remove the directory of a deleted topic; the next start tries again");
                     }
                 }
+                Ok(Chore::Retain(holds)) => self.retention().with_holds(holds),
                 Ok(Chore::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Err(RecvTimeoutError::Timeout) => {}
             }
@@ -141,11 +149,19 @@ impl Housekeeper {
         }
     }
 
-    /// On a full disk, old segments are deleted at once, not at the next retention check.
+    /// On a disk with little room, old segments are deleted at once, not at the next retention check.
     fn look_at_space(&self) {
         self.space.look();
-        if self.space.is_full() {
+        let is_due = self
+            .made_room
+            .get()
+            .is_none_or(|it| it.elapsed() >= DISK_LOW_RETENTION);
+        if self.space.is_low() && is_due {
+            self.made_room.set(Some(Instant::now()));
+            self.retention().empty_trash();
             self.retain();
+        } else if self.space.is_full() {
+            self.retention().without_holds();
         }
     }
 
@@ -167,24 +183,26 @@ impl Housekeeper {
         self.keep_ballast();
     }
 
-    fn retain(&self) {
-        let now_ms = self.clock.expiry_ms();
-        for partition in self.partitions.all() {
-            if !partition.has_retired(now_ms) {
-                continue;
-            }
-            match partition.retire(now_ms) {
-                Ok(Ok(())) => {}
-                Ok(Err(error)) => {
-                    tracing::warn!(topic = %partition.topic, %error, "can't remove old segments");
-                }
-                Err(PartitionError::Deleted) => {} // deleted meanwhile
-                Err(refusal) if refusal.lacks() == Some(ExhaustedResource::Room) => {} // other partitions may make room first
-                Err(refusal) => {
-                    tracing::error!(topic = %partition.topic, error = refusal.to_string(), "retention failed");
-                }
-            }
+    fn retention(&self) -> RetentionPass<'_> {
+        RetentionPass {
+            partitions: self.partitions.all(),
+            space: &self.space,
+            now_ms: self.clock.expiry_ms(),
         }
+    }
+
+    fn retain(&self) {
+        let pass = self.retention();
+        if !pass.without_holds() {
+            return;
+        }
+        let Some(source) = &self.holds else {
+            return pass.with_holds(Holds::default());
+        };
+        let chores = self.mailbox.chores.clone();
+        source.request(Box::new(move |holds| {
+            let _ = chores.send(Chore::Retain(Holds::new(holds)));
+        }));
     }
 }
 

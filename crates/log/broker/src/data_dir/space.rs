@@ -11,7 +11,10 @@ use mainstem_protocol::ErrorCode;
 use mainstem_stdx::lock;
 use mainstem_storage::disk::{Disk, Space};
 
-use crate::limits::{DISK_FULL_WARNING, DISK_LOOK_MIN, DISK_RESERVE_BYTES_MAX, DISK_RESERVE_SHARE};
+use crate::limits::{
+    DISK_FREEING, DISK_FULL_WARNING, DISK_LOOK_MIN, DISK_LOW_BYTES_MAX, DISK_LOW_SHARE,
+    DISK_LOW_TRIFLE, DISK_RESERVE_BYTES_MAX, DISK_RESERVE_SHARE,
+};
 
 /// Clients can't write until there is room again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -32,6 +35,8 @@ pub(crate) struct DiskSpace {
     left: AtomicU64,
     /// Free bytes at the last check.
     free: AtomicU64,
+    /// With fewer free bytes, the disk is about to fill.
+    low: AtomicU64,
     /// Size of the largest rejected batch that still wouldn't fit, or 0.
     refused: AtomicU64,
     state: Mutex<State>,
@@ -41,6 +46,8 @@ pub(crate) struct DiskSpace {
 struct State {
     looked: Option<Instant>,
     warned: Option<Instant>,
+    /// Bytes that were just deleted, and since when they are counted. The file system frees them only once their files are closed.
+    deleted: Option<(u64, Instant)>,
     /// True if the log says that the disk is full, and not yet that there is room again.
     is_told: bool,
 }
@@ -61,6 +68,7 @@ impl DiskSpace {
             dir,
             left: AtomicU64::new(0),
             free: AtomicU64::new(0),
+            low: AtomicU64::new(0),
             refused: AtomicU64::new(0),
             state: Mutex::default(),
         };
@@ -82,6 +90,8 @@ impl DiskSpace {
         let found = self.disk.space(&self.dir).unwrap_or(unknown);
         let left = found.free.saturating_sub(reserve(found.total));
         self.free.store(found.free, Ordering::Relaxed);
+        let low = (found.total / DISK_LOW_SHARE).min(DISK_LOW_BYTES_MAX);
+        self.low.store(low, Ordering::Relaxed);
         self.left.store(left, Ordering::Relaxed);
         if left >= self.refused.load(Ordering::Relaxed) {
             self.refused.store(0, Ordering::Relaxed);
@@ -150,6 +160,28 @@ impl DiskSpace {
     /// Free bytes at the last check.
     pub(crate) fn free_bytes(&self) -> u64 {
         self.free.load(Ordering::Relaxed)
+    }
+
+    /// True if the disk is full, or about to be, even after the latest deletions.
+    pub(crate) fn is_low(&self) -> bool {
+        let deleted = self
+            .state()
+            .deleted
+            .filter(|it| it.1.elapsed() < DISK_FREEING);
+        let deleted = deleted.map_or(0, |it| it.0);
+        (self.is_full() && deleted < self.worth_freeing())
+            || self.free_bytes().saturating_add(deleted) < self.low.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn note_deleted(&self, bytes: u64) {
+        let mut state = self.state();
+        let earlier = state.deleted.filter(|it| it.1.elapsed() < DISK_FREEING);
+        state.deleted = Some(earlier.map_or((bytes, Instant::now()), |it| (it.0 + bytes, it.1)));
+    }
+
+    /// The fewest bytes that are worth a loss.
+    pub(crate) fn worth_freeing(&self) -> u64 {
+        self.low.load(Ordering::Relaxed) / DISK_LOW_TRIFLE
     }
 
     /// True while batches from clients are rejected.

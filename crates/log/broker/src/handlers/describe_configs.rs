@@ -5,6 +5,7 @@ mod clients;
 mod log_versions;
 mod mirrors;
 mod recoveries;
+mod secret_keys;
 mod sources;
 mod topics;
 
@@ -17,7 +18,7 @@ use mainstem_metadata::config::group::group_property;
 use mainstem_metadata::config::telemetry::subscription_property;
 use mainstem_metadata::config::{broker_doc, topic_doc};
 use mainstem_metadata::control::TopicNameError;
-use mainstem_metadata::own_names::{LOG_VERSION_PROPERTY, ORIGIN_PROPERTY};
+use mainstem_metadata::own_names::{LOG_VERSION_PROPERTY, ORIGIN_PROPERTY, SECRET_KEYS};
 use mainstem_metadata::{backup, health, mirror, recovery};
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use mainstem_protocol::messages::describe_configs_response::{
@@ -92,6 +93,9 @@ pub(crate) async fn handle(
                 true => malformed(asked),
                 false if is_private(asked, mirror::CUT) => {
                     Box::pin(recoveries::cut(&cx, asked)).await
+                }
+                false if is_private(asked, SECRET_KEYS) => {
+                    Box::pin(secret_keys::exchange(&cx, asked)).await
                 }
                 false => {
                     // Every reader needs these, so they take only the right that the topic's id takes.

@@ -17,6 +17,7 @@ mod mirror;
 mod produced;
 mod reads;
 mod repair;
+mod retention;
 mod roles;
 mod serving;
 mod syncs;
@@ -48,7 +49,7 @@ use mainstem_metadata::config::Contract;
 use mainstem_metadata::mirror::MirrorPhase;
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 use mainstem_replication::{Checkpoint, LocalReplica};
-use mainstem_stdx::{OffsetWaiters, lock};
+use mainstem_stdx::OffsetWaiters;
 use mainstem_storage::{AppendError, Failure, Log, LogConfig, LogError, ProducerEntry};
 use tokio::sync::Notify;
 
@@ -123,6 +124,8 @@ pub(crate) struct Partition {
     /// The number of its topic's [`MirrorPhase`] as a mirror. It changes under the lock.
     phase: AtomicU8,
     config: ArcSwap<LogConfig>,
+    /// True if nobody has chosen its `retention.ms`, so that holds count.
+    retention_yields: std::sync::atomic::AtomicBool,
     contract: ArcSwapOption<Contract>,
     violations: AtomicU64,
     durability: Durability,
@@ -182,6 +185,7 @@ impl Partition {
             led_epoch: AtomicI32::new(led_epoch),
             phase: AtomicU8::new(MirrorPhase::Open as u8),
             config: ArcSwap::from_pointee(log.config().clone()),
+            retention_yields: true.into(),
             contract: ArcSwapOption::empty(),
             violations: AtomicU64::new(0),
             durability,
@@ -334,37 +338,12 @@ impl Partition {
             .unwrap_or(0)
     }
 
-    /// Whether retention would delete segments now.
-    pub(crate) fn has_retired(&self, now_ms: i64) -> bool {
-        let has_some = self.with(|state| {
-            state.follow_tier_start();
-            let upto = state.unpinned_end();
-            Ok(state.local.log.has_removable_segments(now_ms, upto))
-        });
-        has_some.unwrap_or(false)
-    }
-
     /// Drops the state of producers that have been idle for too long.
     pub(crate) fn expire_producers(&self, now_ms: i64) {
         let _ = self.with(|state| {
             state.local.log.expire_producers(now_ms);
             Ok(())
         });
-    }
-
-    /// Removes expired segments from the log and deletes their files.
-    pub(crate) fn retire(
-        self: &Arc<Self>,
-        now_ms: i64,
-    ) -> Result<std::io::Result<()>, PartitionError> {
-        let _deletion_waits = self.files.read().unwrap_or_else(PoisonError::into_inner);
-        let _compaction_waits = lock(&self.removal);
-        let removed = self.with(|state| {
-            let upto = state.unpinned_end();
-            Ok(state.local.log.apply_retention(now_ms, upto)?)
-        })?;
-        self.sync_soon();
-        Ok(removed.remove())
     }
 
     /// Rejects DeleteRecords if `cleanup.policy` is only `compact`, as Apache Kafka does: such a topic keeps the last record of each key. A mirror rejects it too.

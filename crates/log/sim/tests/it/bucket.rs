@@ -82,6 +82,7 @@ impl World {
             RetentionPolicy::Tiered {
                 retention_ms: -1,
                 retention_bytes: -1,
+                first_held: i64::MAX,
             },
         ];
         let (policy, memory) = (policies[seed as usize % 3], Arc::new(MemStore::default()));

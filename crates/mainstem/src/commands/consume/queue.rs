@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use mainstem_client::when::rfc3339;
 use mainstem_client::{
-    Acknowledgement, AcquiredRecord, ClientError, ConfigTarget, GroupKind, MemberOptions,
-    OffsetSpec, ShareConsumer, StartOffset,
+    Acknowledgement, AcquiredRecord, ClientError, ConfigChange, ConfigTarget, GroupKind,
+    MemberOptions, OffsetSpec, ShareConsumer, StartOffset,
 };
 use mainstem_protocol::ErrorCode;
 use mainstem_terminal::printer::RecordPrinter;
@@ -24,6 +24,7 @@ const RECORDS_MAX: u32 = 100;
 /// After so long without a record, `--until-end` says what it waits for.
 const SILENCE: Duration = Duration::from_secs(5);
 const START: &str = "share.auto.offset.reset";
+const ISOLATION: &str = "share.isolation.level";
 
 struct Queue<'a> {
     source: &'a Source,
@@ -53,6 +54,7 @@ pub(super) async fn run(
         ));
     }
     let queue = Queue::find(source, group).await?;
+    queue.skip_uncommitted().await?;
     if let Some(text) = queue.place(options).await? {
         say(global, &text);
     }
@@ -110,6 +112,31 @@ impl<'a> Queue<'a> {
             error => error.into(),
         })?;
         Ok(offsets.keys().all(|(topic, _)| *topic != self.source.topic))
+    }
+
+    /// The level belongs to the whole queue, so only a queue that this command creates gets another one.
+    async fn skip_uncommitted(&self) -> Result<(), Failure> {
+        let (cluster, target) = (
+            &self.source.cluster,
+            ConfigTarget::Group(self.group.to_owned()),
+        );
+        let entry = cluster
+            .configs(&target, Some(ISOLATION))
+            .await
+            .unwrap_or_default()
+            .pop();
+        if entry.is_some_and(|it| it.is_default)
+            && cluster.describe_group(self.group).await?.is_none()
+        {
+            let change = ConfigChange::Set(ISOLATION.to_owned(), "read_committed".to_owned());
+            if let Err(error) = cluster.alter_configs(&target, &[change], false).await {
+                warn(&format!(
+                    "queue {} gets uncommitted records too, because {ISOLATION} can't be set: {error}",
+                    self.group
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Sets the start of a new queue, if the options ask for one. Returns what the user should know about the start.

@@ -35,12 +35,13 @@ fn a_copy_heeds_what_others_have_done_since_it_began() {
             "CREATE OR REPLACE TABLE t (id INT PRIMARY KEY, b TEXT)",
             "E42703 ZI",
         ),
-        ("0\tnew\n", "DROP TABLE t", "E42703 ZI"),
+        ("0\tnew\n", "DROP TABLE t", "E42000 ZI"),
     ] {
         let mut client = begin(&node, &[line.to_owned()]);
         rows(&node, meanwhile);
         assert_eq!(end(&mut client), responses, "{}", client.error);
     }
+    node.must("topic undelete t");
     assert_eq!(
         rows(&node, "SELECT a FROM t ORDER BY id"),
         "old copied other"

@@ -139,7 +139,7 @@ fn a_crashed_drop_of_a_table_can_be_repeated() {
         },
         statement: "DROP TABLE IF EXISTS t#",
         is_atomic: true,
-        topics: "",
+        topics: "__mainstem_trash.t",
         probe: (&["CREATE VIEW t# AS SELECT 1", "SELECT * FROM t#"], "1"),
     });
 }
@@ -151,7 +151,7 @@ fn a_crashed_rename_keeps_both_topics() {
         prepare: |it| drop(it.rows(&[VIEW, DROPPED].concat())),
         statement: RENAME,
         is_atomic: true,
-        topics: "mainstem.u.state s u",
+        topics: "__mainstem_trash.u mainstem.u.state s u",
         probe: (&[GROW, "SELECT n FROM u#"], "7"),
     });
 }
@@ -163,7 +163,7 @@ fn a_crashed_create_over_a_dropped_view_can_be_repeated() {
         prepare: |it| drop(it.rows(&[VIEW, DROPPED].concat())),
         statement: NEW_U,
         is_atomic: false,
-        topics: "mainstem.u.state mainstem.v.state s u v",
+        topics: "__mainstem_trash.u mainstem.u.state mainstem.v.state s u v",
         probe: (&[GROW, "SELECT n FROM u#"], "6"),
     });
 }

@@ -101,7 +101,10 @@ fn a_rename_survives_a_crash_at_each_step_while_records_arrive() {
     assert!(kills > 5, "{kills}");
     let work = || assert_eq!(rows(&node, "SELECT * FROM u"), format!("a {}", 3 + kills));
     with_worker(&node, |_| false, work);
-    assert_eq!(topics(&node), ["mainstem.u.state", "u"]);
+    assert_eq!(
+        topics(&node),
+        ["__mainstem_trash.u", "mainstem.u.state", "u"]
+    );
 }
 
 #[test]

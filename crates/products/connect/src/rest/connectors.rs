@@ -175,7 +175,8 @@ pub(super) async fn delete(call: Call, Path(name): Path<String>, query: Query) -
     let class = before.properties.get("connector.class");
     let class = class.and_then(|it| classes::connector(call.service.environment.connectors, it));
     let mut warning = None;
-    if class.is_some_and(|class| (call.service.options.extras)(class).release.is_some()) {
+    let extras = class.map(call.service.options.extras);
+    if extras.is_some_and(|it| it.release.or(it.delete).is_some()) {
         // It is released before the deletion, so that a new connector with its name isn't hit.
         set_target(&call, &name, Target::Stopped).await?;
         warning = match offsets::alter(&call, name.clone(), Alteration::Release).await {

@@ -34,6 +34,12 @@ pub(crate) async fn run(
     alteration: Alteration,
 ) -> Result<(), TaskError> {
     let [offsets, ..] = task.claim(log).await?;
+    if let (Alteration::Release, Some(delete)) = (&alteration, task.delete) {
+        if !task.is_drill {
+            delete(task.context(), offsets.all()).await?;
+        }
+        return Ok(());
+    }
     let changes: Vec<_> = match &alteration {
         Alteration::Reset | Alteration::Release => offsets
             .all()

@@ -39,6 +39,14 @@ struct Mark {
 }
 
 impl Mark {
+    fn new(topic: &LogTopic) -> Self {
+        Self {
+            topic_id: topic.id.to_string(),
+            is_changed: true,
+            ..Self::default()
+        }
+    }
+
     fn parse(stored: &Object) -> Self {
         let text = |field| stored.get(field).and_then(Json::as_str).unwrap_or_default();
         let letters = text("dead_letters")
@@ -189,11 +197,7 @@ impl<'a> Marks<'a> {
                 let was_kept = Mark::was_kept(mark.as_ref(), in_target.contains(&place));
                 let is_new_target = keeps_positions && own.is_none() && was_kept;
                 let is_void = is_replaced || is_new_target;
-                let mut mark = mark.filter(|_| !is_void).unwrap_or(Mark {
-                    topic_id: topic.id.to_string(),
-                    is_changed: true,
-                    ..Mark::default()
-                });
+                let mut mark = mark.filter(|_| !is_void).unwrap_or(Mark::new(topic));
                 mark.is_changed |=
                     std::mem::replace(&mut mark.is_kept, own.is_some()) != own.is_some();
                 if is_void {
@@ -220,6 +224,9 @@ impl<'a> Marks<'a> {
         for ((place, next), mark) in wanted.iter_mut().zip(marks.values_mut()) {
             let range = &topics[&place.0].partitions[&place.1];
             let jump = PositionOverride::of(place, range, *next, ends.get(place).copied());
+            if let Some(gap) = jump.as_ref().and_then(|it| it.unconfirmed_gap(&shared)) {
+                return Err(TaskError::Overtaken(gap));
+            }
             mark.resume(task, next, jump.as_ref());
             falls.extend(jump.filter(PositionOverride::goes_back));
         }

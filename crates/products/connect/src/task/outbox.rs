@@ -83,6 +83,16 @@ impl Outbox {
         self.records.keys()
     }
 
+    /// Copies of a topic's records, without the first `skipped`.
+    pub(super) fn records_after(
+        &self,
+        topic: &str,
+        skipped: usize,
+    ) -> impl Iterator<Item = Record> {
+        let found = self.records.get_key_value(topic).into_iter();
+        found.flat_map(move |(topic, all)| all[skipped..].iter().map(|it| self.copy(topic, it)))
+    }
+
     pub(super) fn take_refused(&mut self) -> usize {
         std::mem::take(&mut self.refused)
     }

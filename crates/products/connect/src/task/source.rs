@@ -4,6 +4,8 @@
 //!
 //! If the source has transactions, a step ends between two of them, unless one is too large. [`SourcePoints`] publishes those ends.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use mainstem_convert::json::{DecimalFormat, write_plain};
 use mainstem_jobs::JobLog;
@@ -15,6 +17,7 @@ use mainstem_protocol::Str;
 use super::calling::{origin_in_source, transform_all};
 use super::calls::Calls;
 use super::drifts::Drifts;
+use super::last_versions::LastVersions;
 use super::outbox::Outbox;
 use super::points::SourcePoints;
 use super::stages::{Failure, Stages, Transformed};
@@ -41,6 +44,7 @@ struct Running<'a> {
     stages: Stages,
     calls: Calls<'a>,
     outbox: Outbox,
+    last_versions: LastVersions<'a>,
     /// `None` if the source has no transactions.
     points: Option<SourcePoints>,
     /// See [`captures::pattern`].
@@ -82,6 +86,7 @@ pub(super) async fn run(
         calls: Calls::connect(task, &mut stages, counts).await?,
         stages,
         outbox: Outbox::default(),
+        last_versions: LastVersions::new(task),
     };
     task.status.note_started();
     // A commit isn't interrupted: an open transaction would hold back all readers until it times out.
@@ -102,18 +107,38 @@ pub(super) async fn run(
 
 impl Running<'_> {
     /// Polls until the source is drained, the step is large, or its time is over.
-    async fn gather(&mut self, log: &impl JobLog) -> Result<Step, TaskError> {
+    async fn gather(&mut self, log: &mut impl JobLog) -> Result<Step, TaskError> {
         let (began, mut step) = (log.now(), Step::default());
         let (round, is_rest) = (self.calls.round(), self.source.is_in_transaction());
         loop {
-            let batch = self.source.poll().await?;
+            let mut batch = self.source.poll().await?;
             self.task.status.note_read(batch.records.len());
             for topic in self.source.take_new_topics() {
                 self.outbox.include(&self.stages.route(topic.into()));
             }
-            match round {
-                Some(_) => step.waiting.extend(batch.records),
-                None => step.written += self.write_all(batch.records).await?,
+            Box::pin(
+                self.last_versions
+                    .catch_up(log, &mut self.stages, &batch.records),
+            )
+            .await?;
+            let mut incomplete = BTreeSet::new();
+            for mut record in batch.records {
+                if !self
+                    .last_versions
+                    .complete(&mut self.stages, &self.outbox, &mut record)
+                    .await?
+                {
+                    incomplete.insert(record.topic.clone());
+                }
+                match round {
+                    Some(_) => step.waiting.push(record),
+                    None => step.written += self.transform_and_write(record).await?,
+                }
+            }
+            if !incomplete.is_empty() {
+                batch
+                    .offsets
+                    .extend(self.source.note_incomplete(&incomplete));
             }
             for moved in batch.offsets {
                 let entry = self.offsets.entry(&moved.partition, Some(moved.offset));
@@ -133,6 +158,7 @@ impl Running<'_> {
                 _ => !step.is_drained && is_within(1, STEP_TIME),
             };
             if !goes_on {
+                self.last_versions.end_step();
                 return Ok(step);
             }
         }
@@ -160,18 +186,10 @@ impl Running<'_> {
         Ok(())
     }
 
-    /// Returns how many records were neither dropped nor bad.
-    async fn write_all(&mut self, records: Vec<Record>) -> Result<usize, TaskError> {
-        let (tolerates_errors, mut written) = (self.task.plan.tolerates_errors(), 0);
-        for record in records {
-            let (topic, original) = (
-                record.topic.clone(),
-                tolerates_errors.then(|| record.clone()),
-            );
-            let record = self.stages.transform(record);
-            written += self.write(record, &topic, original.as_ref()).await?;
-        }
-        Ok(written)
+    async fn transform_and_write(&mut self, record: Record) -> Result<usize, TaskError> {
+        let original = self.task.plan.tolerates_errors().then(|| record.clone());
+        let (topic, record) = (record.topic.clone(), self.stages.transform(record));
+        self.write(record, &topic, original.as_ref()).await
     }
 
     /// Returns 1 if the record is written. A bad one fails the task, unless there is an `original` for its dead letter.

@@ -283,7 +283,7 @@ impl Stages {
                 .value
                 .decode_part(topic, stored.value.as_deref(), stored)
                 .await?,
-            headers: Vec::new(),
+            ..Record::default()
         };
         for (name, value) in &stored.headers {
             let value = self.header.decode(topic, value.as_deref()).await?;

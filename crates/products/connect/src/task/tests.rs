@@ -158,7 +158,9 @@ fn task(class: &str, options: &[(&str, &str)]) -> Task {
     let plan = check(&environment, &properties.collect()).plan.unwrap();
     Task {
         is_drill: false,
+        states: None,
         release: None,
+        delete: None,
         run: 0,
         id: TaskId::new("c", 0),
         tasks: 1,

@@ -13,12 +13,15 @@ use mainstem_security::Home;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::secrets::SEALED;
 use super::{Entry, Fold, TaskId, check_version, parse};
 use crate::error::RequestError;
 use crate::limits::TASKS_MAX;
 
 /// Tells our records from those of Apache's workers, which ignore headers.
 pub(crate) const OUR_HEADER: &[u8] = b"mainstem";
+/// A field of a connector's record. See [`Definition::verifies_tls`].
+const VERIFIES_TLS: &str = "verifies_tls";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Owner {
@@ -53,6 +56,17 @@ pub(crate) struct Local {
     pub(crate) home: Home,
 }
 
+/// How the passwords of a connector are stored.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum StoredSecrets {
+    /// As text, if it has any.
+    #[default]
+    Plain,
+    Encrypted,
+    /// With a key that the cluster lacks. Its properties have masks.
+    Unavailable,
+}
+
 /// Everything that the topic has about one name.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Definition {
@@ -61,6 +75,9 @@ pub(crate) struct Definition {
     /// The text of the caller who wrote the properties. `None` without logins.
     pub(crate) runs_as: Option<String>,
     pub(crate) local: Option<Local>,
+    pub(crate) secrets: StoredSecrets,
+    /// False if release 0.5 or Apache's workers have created it, and the certificate of its database has never passed a check.
+    pub(crate) verifies_tls: bool,
     pub(crate) target: Target,
     /// The offset after the last change of the above, or of the number of tasks.
     pub(crate) generation: i64,
@@ -140,6 +157,14 @@ impl Configs {
         found.map_or(Ok(()), Definition::check_readable)
     }
 
+    /// Marks the record of a connector, unless that one exists, and doesn't verify certificates yet.
+    pub(super) fn demand_tls(&self, entry: &mut Entry) {
+        let name = entry.key.strip_prefix("connector-");
+        if name.is_some_and(|name| self.get(name).is_none_or(|it| it.verifies_tls)) {
+            mark_verified(entry);
+        }
+    }
+
     /// Notes whether a record that defines a connector is readable. Returns false if it isn't.
     fn admit(&mut self, record: &Record) -> bool {
         let key = String::from_utf8_lossy(record.key.as_deref().unwrap_or_default());
@@ -173,6 +198,8 @@ impl Configs {
 }
 
 impl Fold for Configs {
+    const HAS_SECRETS: bool = true;
+
     fn apply(&mut self, record: &Record) {
         let is_ours = record.headers.iter().any(|(name, _)| name == OUR_HEADER);
         let Some((key, value)) = self.admit(record).then(|| parse(record)).flatten() else {
@@ -202,6 +229,12 @@ impl Fold for Configs {
             definition.properties = pairs.collect();
             definition.runs_as = value["owner"].as_str().map(str::to_owned);
             definition.local = Local::deserialize(&value["local"]).ok();
+            definition.verifies_tls = value[VERIFIES_TLS] == true;
+            definition.secrets = match value[SEALED] {
+                serde_json::Value::Null => StoredSecrets::Plain,
+                serde_json::Value::Bool(_) => StoredSecrets::Encrypted,
+                _ => StoredSecrets::Unavailable,
+            };
         } else if let Some(task) = key.strip_prefix("task-").and_then(TaskId::parse) {
             let stored = &mut self.of(&task.connector).stored_tasks;
             *stored = (task.index.min(TASKS_MAX) + 1).max(*stored);
@@ -275,6 +308,44 @@ pub(crate) fn connector(
         value["owner"] = owner.to_string().into();
     }
     Entry::new(format!("connector-{name}"), Some(value))
+}
+
+/// Makes the connector of this record verify the certificate of its database by default.
+pub(crate) fn mark_verified(entry: &mut Entry) {
+    let value = entry
+        .value
+        .as_deref()
+        .map(serde_json::from_str::<serde_json::Value>);
+    if let Some(Ok(mut value)) = value {
+        value[VERIFIES_TLS] = true.into();
+        entry.value = Some(value.to_string());
+    }
+}
+
+/// Every record that has the properties of a connector, as it is now. The connector's own is the first.
+pub(crate) fn restated(name: &str, definition: &Definition) -> Vec<Entry> {
+    let (properties, owner) = (
+        &definition.properties,
+        definition.runs_as.as_deref().and_then(Caller::parse),
+    );
+    let mut entries = vec![connector(
+        name,
+        properties,
+        owner.as_ref(),
+        definition.local.as_ref(),
+    )];
+    // Tasks that it once had have left records too.
+    let mut all = tasks(
+        name,
+        properties,
+        definition.stored_tasks.max(definition.committed_tasks),
+    );
+    all.pop();
+    entries.extend(
+        all.into_iter()
+            .chain(tasks(name, properties, definition.committed_tasks).pop()),
+    );
+    entries
 }
 
 /// The configurations of the tasks, and the record that makes them count.

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_client::{Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, StartOffset};
+use mainstem_client::{
+    Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, Record, SecretKeys, StartOffset,
+};
 use mainstem_jobs::TopicPartition;
 use mainstem_protocol::Str;
 use tokio::sync::watch;
 
-use super::Fold;
+use super::{Fold, secrets};
 use crate::error::RequestError;
 use crate::limits::{FOLLOW_WAIT, REQUEST_TIME, RETRY_FIRST};
 
@@ -15,6 +17,12 @@ use crate::limits::{FOLLOW_WAIT, REQUEST_TIME, RETRY_FIRST};
 pub(crate) struct Folded<F> {
     fold: F,
     positions: BTreeMap<TopicPartition, i64>,
+}
+
+impl<F> Folded<F> {
+    pub(crate) fn fold(&self) -> &F {
+        &self.fold
+    }
 }
 
 /// The fold of a topic. Its reader ends when this is dropped.
@@ -49,7 +57,7 @@ impl<F: Fold + Send + Sync + 'static> Follower<F> {
             fold,
             positions: consumer.positions().clone(),
         });
-        tokio::spawn(follow(consumer, sender));
+        tokio::spawn(follow(cluster.clone(), consumer, sender));
         let follower = Self {
             cluster: cluster.clone(),
             topic: topic.clone(),
@@ -99,10 +107,36 @@ impl<F: Fold + Send + Sync + 'static> Follower<F> {
     }
 }
 
-async fn follow<F: Fold>(mut consumer: Consumer, folded: watch::Sender<Folded<F>>) {
+/// Asks the cluster for its keys only if the known ones don't fit. If it lacks the right one too, the record stays encrypted.
+async fn unseal(cluster: &Cluster, record: &mut Record, keys: &mut SecretKeys) {
+    while !secrets::unseal(record, keys) {
+        match cluster.secret_keys(SecretKeys::default()).await {
+            Ok(found) if keys.merge(&found) => {}
+            Err(error) if !error.is_denied() => {
+                tracing::warn!(%error, "the connectors wait for the key of their passwords");
+                tokio::time::sleep(FOLLOW_WAIT).await;
+            }
+            _ => return,
+        }
+    }
+}
+
+async fn follow<F: Fold>(
+    cluster: Cluster,
+    mut consumer: Consumer,
+    folded: watch::Sender<Folded<F>>,
+) {
+    let mut keys = SecretKeys::default();
     loop {
+        let poll = async {
+            let mut polled = consumer.poll(FOLLOW_WAIT).await;
+            for record in polled.iter_mut().flatten().filter(|_| F::HAS_SECRETS) {
+                unseal(&cluster, record, &mut keys).await;
+            }
+            polled
+        };
         let polled = tokio::select! {
-            polled = consumer.poll(FOLLOW_WAIT) => polled,
+            polled = poll => polled,
             () = folded.closed() => return,
         };
         match polled {

@@ -202,13 +202,17 @@ pub(crate) fn spawn(
             .check_readable()
             .map_err(|error| error.to_string());
         readable.inspect_err(|cause| tracing::error!(task = %id, "{cause}"))?;
+        if definition.secrets == crate::topics::configs::StoredSecrets::Unavailable {
+            return Err(crate::upkeep::MISSING_KEY.to_owned());
+        }
         if let Some(home) = service.away(&definition) {
             return Err(format!("its files are in {home}; send the request there"));
         }
         let rights = rights_of(&service.options, &definition).map_err(|error| error.to_string())?;
         let environment = service.environment_for(&rights);
         let checked = check(&environment, &definition.properties);
-        let plan = checked.plan.map_err(|problems| lines(&problems))?;
+        let mut plan = checked.plan.map_err(|problems| lines(&problems))?;
+        plan.config.verifies_tls = definition.verifies_tls;
         for warning in checked.warnings {
             tracing::warn!(task = %id, "{warning}");
         }
@@ -218,10 +222,12 @@ pub(crate) fn spawn(
         let extras = (service.options.extras)(plan.connector);
         let task = Task {
             is_drill: service.options.is_drill,
+            states: service.options.states.clone(),
             release: extras
                 .discard
                 .filter(|_| plan.discards())
                 .or(extras.release),
+            delete: extras.delete,
             id,
             tasks,
             run: definition.position(),

@@ -246,6 +246,7 @@ async fn start_services(node: &RunningNode, cluster: ClusterOptions) -> ConsoleO
         variables: mainstem_connect::Variables::All,
         gate: node.gate.clone(),
         is_drill: false,
+        states: None,
         is_on_node: true,
         registry: Some(endpoint.clone()),
         topics: TopicWatch::on_node(node.topic_check(), node.metadata_changes()),

@@ -198,6 +198,13 @@ rules:
     summary: "Job {subject} isn't running."
     remedy: "Read its error: `mainstem sql -e 'SHOW JOBS'`"
 
+  - name: job-holds-input
+    metric: job_held_bytes
+    above: 1GiB
+    severity: warning
+    summary: "Job {subject} keeps {value} of expired input on disk, because it hasn't read it."
+    remedy: "Resume, repair or drop it, or it loses that input before the disk is full: `mainstem sql -e 'SHOW JOBS'`"
+
   - name: job-dead-letters
     metric: job_dead_letters
     above: 0
@@ -240,6 +247,13 @@ rules:
     severity: critical
     summary: "Connector {subject} isn't running."
     remedy: "Read its error: `mainstem connector status {subject}`"
+
+  - name: connector-holds-input
+    metric: connector_held_bytes
+    above: 1GiB
+    severity: warning
+    summary: "Connector {subject} keeps {value} of expired input on disk, because it hasn't read it."
+    remedy: "Resume, repair or delete it, or it loses that input before the disk is full: `mainstem connector status {subject}`"
 
   - name: connector-dead-letters
     metric: connector_dead_letters

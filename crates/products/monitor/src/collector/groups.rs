@@ -41,6 +41,7 @@ impl GroupCollector {
             .await;
         let mut before = std::mem::take(&mut self.histories);
         for group in &mut groups {
+            let is_job = mainstem_access::own_names::job_of_group(&group.name).is_some();
             for read in &mut group.topics {
                 let Some(topic) = snapshot.topic(&read.topic) else {
                     continue;
@@ -49,6 +50,12 @@ impl GroupCollector {
                 let key = (group.name.clone(), read.topic.clone());
                 let mut history = before.remove(&key).unwrap_or_default();
                 read.lag = history.add(snapshot.at_ms, &read.partitions, topic);
+                let is_held = |it: &crate::model::TopicSettings| {
+                    it.retention_yields && it.retention_bytes.is_none()
+                };
+                if is_job && read.lag.lost == 0 && topic.config.as_ref().is_some_and(is_held) {
+                    read.lag.lost_in_seconds = None;
+                }
                 self.histories.insert(key, history);
             }
             group.add_up();

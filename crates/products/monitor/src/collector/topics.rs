@@ -16,6 +16,7 @@ type Offsets = BTreeMap<(Str, i32), i64>;
 #[derive(Default)]
 pub(super) struct TopicCollector {
     histories: HashMap<String, History>,
+    is_mainstem: Option<bool>,
 }
 
 #[derive(Default)]
@@ -83,6 +84,10 @@ impl TopicCollector {
 
     /// Reads those of all new topics, and the stalest of the others.
     async fn read_configs(&mut self, cluster: &Cluster) -> Result<(), ClientError> {
+        let has_holds = match self.is_mainstem {
+            Some(known) => known,
+            None => *self.is_mainstem.insert(cluster.is_mainstem().await?),
+        };
         let mut stalest: Vec<_> = self.histories.iter_mut().collect();
         stalest.sort_by_key(|(_, history)| history.config_read_ms);
         stalest.truncate(
@@ -93,7 +98,7 @@ impl TopicCollector {
             let names: Vec<&str> = batch.iter().map(|(name, _)| name.as_str()).collect();
             let found = cluster.topic_configs(&names).await?;
             for (name, history) in batch {
-                history.config = found.get(*name).map(|entries| settings(entries));
+                history.config = found.get(*name).map(|entries| settings(entries, has_holds));
                 history.config_read_ms = Some(now_ms());
             }
         }
@@ -155,7 +160,7 @@ fn describe(detail: TopicDetail, starts: &Offsets, ends: &Offsets, usage: &LogUs
     }
 }
 
-fn settings(entries: &[ConfigEntry]) -> TopicSettings {
+fn settings(entries: &[ConfigEntry], has_holds: bool) -> TopicSettings {
     let value = |name| {
         entries
             .iter()
@@ -175,6 +180,10 @@ fn settings(entries: &[ConfigEntry]) -> TopicSettings {
     TopicSettings {
         retention_ms: limit("retention.ms"),
         retention_bytes: limit("retention.bytes"),
+        retention_yields: has_holds
+            && entries
+                .iter()
+                .any(|it| it.name == "retention.ms" && it.source == "default"),
         is_compacted: policy.contains("compact"),
         min_isr: value("min.insync.replicas").parse().ok(),
         uses_append_time: value("message.timestamp.type") == "LogAppendTime",

@@ -165,6 +165,7 @@ impl Snapshot {
             )
             .chain(self.jobs.iter().flat_map(|job| job.samples(self.at_ms)))
             .chain(self.connectors.iter().flat_map(Connector::samples))
+            .chain(self.held_input())
             .chain(self.groups.iter().flat_map(Group::samples))
             .chain(self.topics.iter().flat_map(Topic::samples))
     }

@@ -50,6 +50,9 @@ pub struct TopicSettings {
     pub retention_ms: Option<u64>,
     /// Per partition. Null if size deletes nothing.
     pub retention_bytes: Option<u64>,
+    /// True if nobody has chosen that age, and the broker keeps the records that jobs still need.
+    #[serde(skip)]
+    pub retention_yields: bool,
     pub is_compacted: bool,
     /// The value of `min.insync.replicas`.
     pub min_isr: Option<usize>,

@@ -21,6 +21,7 @@ impl Connection<'_> {
             Statement::DropFunction { .. } => ("DROP FUNCTION".to_owned(), false),
             Statement::Rename { kind, .. } => (format!("ALTER {kind}"), false),
             Statement::Cancel(_) => ("CANCEL".to_owned(), false),
+            Statement::Control(mainstem_sql::Control::Skip, _) => ("RESTART".to_owned(), false),
             Statement::Control(control, _) => (format!("{control:?}").to_uppercase(), false),
             Statement::CreateTopic { schema, .. } if is_keyless || schema.is_table() => {
                 ("CREATE TABLE".to_owned(), false)

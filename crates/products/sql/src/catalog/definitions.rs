@@ -11,6 +11,7 @@ pub(crate) mod groups;
 mod index;
 pub(crate) mod migration;
 pub(crate) mod next;
+pub(crate) mod secrets;
 mod store;
 pub(crate) mod trial;
 
@@ -44,6 +45,9 @@ pub(crate) struct Definition {
     pub(crate) details: Details,
     /// The `CREATE` statement, as the user wrote it.
     pub(crate) statement: String,
+    /// The encrypted statements that haven't been opened. See [`secrets`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) sealed: Vec<String>,
     /// Where the statement was run. Paths in it are relative to this directory.
     pub(crate) directory: String,
     /// The user who created it through the node, as `User:alice@10.0.0.5`. `None` if somebody wrote it to the topic directly.
@@ -89,6 +93,7 @@ impl Definition {
             number: 0,
             details,
             statement: String::new(),
+            sealed: Vec::new(),
             directory: String::new(),
             owner: None,
             schema: None,

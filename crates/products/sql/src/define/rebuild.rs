@@ -186,6 +186,13 @@ pub(crate) fn plan(
             ObjectKind::Sink => emptied(&mut new, (before, &after), &steps).map_err(blocked)?,
             _ => None,
         };
+        // Its connection isn't new.
+        if new.statement == old.statement {
+            new.sealed.clone_from(&old.sealed);
+            if let Some((new, old)) = new.sink_mut().zip(old.sink()) {
+                new.verifies_tls = old.verifies_tls;
+            }
+        }
         if old.kind() == ObjectKind::Sink && readers != Readers::Extended {
             let late = late_columns(old, (before, &after), &steps);
             if let Some(sink) = new.sink_mut() {

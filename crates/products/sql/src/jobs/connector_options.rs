@@ -136,8 +136,6 @@ fn source(
             ("slot.name", &slot),
             ("publication.name", &slot),
             ("publish.via.partition.root", "true"),
-            // Otherwise an update lacks the large values that it doesn't change, and compaction would lose them.
-            ("replica.identity.autoset.values", ".*:FULL"),
         ],
         _ => &[
             ("connector.class", "mysql-source"),

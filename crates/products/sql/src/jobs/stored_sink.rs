@@ -23,6 +23,6 @@ pub(crate) fn stored_sink(definition: &Definition, catalog: &Catalog) -> Result<
     let source = source.ok_or_else(|| SqlError::new(format!("{} doesn't exist", from.text)))?;
     let mut sink = SinkJob::new(&name, source, options, definition.directory.as_ref())?;
     let stored = definition.sink().cloned().unwrap_or_default();
-    sink.narrower = stored.narrower;
+    (sink.narrower, sink.verifies_tls) = (stored.narrower, stored.verifies_tls);
     Ok(sink.refilling(stored.is_rebuilt, stored.refills_from))
 }

@@ -34,6 +34,27 @@ pub(crate) async fn lag(
     Ok(lags.map(|lag| lag.max(0)).sum())
 }
 
+/// Moves a group's offsets past deleted records. Its job takes that as the permission to skip them.
+pub(crate) async fn confirm_gaps(
+    cluster: &Cluster,
+    group: &str,
+    topics: &[&str],
+) -> Result<(), ClientError> {
+    let mut all = Vec::new();
+    for topic in topics {
+        all.extend(places(cluster, topic).await?);
+    }
+    let (mut starts, published) = (
+        cluster.offsets(&all, OffsetSpec::Earliest).await?,
+        cluster.committed(group).await?,
+    );
+    starts.retain(|place, start| published.get(place).unwrap_or(&0) < start);
+    match starts.is_empty() {
+        true => Ok(()),
+        false => cluster.set_committed(group, &starts).await,
+    }
+}
+
 /// Deletes the offsets of a job that has stopped. One that hasn't processed anything has no group.
 pub(crate) async fn delete_offsets(cluster: &Cluster, job: &Job) -> Result<(), ClientError> {
     match cluster.delete_group(&job.id()).await {
@@ -50,6 +71,15 @@ pub(crate) async fn delete_state(cluster: &Cluster, name: &str) -> Result<(), Cl
     // Its offsets say that the job has a state, so they go first.
     delete_offsets(cluster, &job).await?;
     delete_topic(cluster, &job.state_topic()).await
+}
+
+/// Copies the rows of a topic to the trash. Returns the way back, if it had any.
+pub(crate) async fn save_rows(cluster: &Cluster, topic: &str) -> Result<Option<String>, SqlError> {
+    match Box::pin(mainstem_client::load::trash::save(cluster, topic)).await {
+        Ok(records) => Ok((records > 0).then(|| format!("for a week, this brings its rows back: mainstem topic undelete {topic}"))),
+        Err(error) => Err(SqlError::new(format!("the rows of topic {topic} stay, because no copy of them can be kept: {error}"))
+            .hint(format!("to delete them for good, run mainstem topic delete {topic}, and then the statement again"))),
+    }
 }
 
 pub(crate) async fn delete_topic(cluster: &Cluster, topic: &str) -> Result<(), ClientError> {

@@ -377,6 +377,10 @@ impl View {
             body.wait_for(upstream);
             body.set_guessed(guessed, outgrowth.as_ref());
             body.set_raw_keys(*has_raw_keys);
+            body.headers = self
+                .into
+                .as_ref()
+                .map_or(&[], |(_, rows)| mainstem_exec::topics::own_headers(rows));
             if let Some((topic, _)) = beside {
                 body.subjects.clone_from(topic);
             }

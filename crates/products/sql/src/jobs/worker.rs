@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime};
 
 use mainstem_child::Suspects;
-use mainstem_client::{Cluster, ClusterOptions, LogTable};
+use mainstem_client::{Cluster, ClusterOptions, LogTable, SecretKeys};
 use mainstem_jobs::team::{Team, TeamMember, WORKERS};
 use mainstem_jobs::worker::{
     self, Definitions, Joining, Lost, NextRound, Product, RestartDelay, Slot, Slots,
@@ -124,7 +124,11 @@ pub struct SqlWorker {
 impl SqlWorker {
     pub(crate) fn start_with(options: WorkerOptions, widen: Widen) -> std::io::Result<Self> {
         let thread = ServiceThread::spawn("jobs", ServicePriority::Normal, async move |stop| {
-            let migrating = migration::run(options.cluster.clone(), options.topics.clone());
+            let migrating = migration::run(
+                options.cluster.clone(),
+                options.files.clone(),
+                options.topics.clone(),
+            );
             tokio::select! {
                 _ = Sql::worker(options, widen).run_until(stop) => {} // dropping the sender is the signal
                 never = Box::pin(migrating) => match never {},
@@ -183,6 +187,7 @@ impl Product for Sql {
             context: self.0.clone(),
             position: table.position()?,
             catalog: Catalog::default(),
+            keys: SecretKeys::default(),
             grouping: Grouping::default(),
             table,
             homeless: Vec::new(),
@@ -192,7 +197,7 @@ impl Product for Sql {
             handover_ends: Instant::now(),
             cluster,
         };
-        following.read_catalog();
+        following.read_catalog().await?;
         Ok(Some(following))
     }
 }
@@ -205,6 +210,7 @@ struct Following {
     /// The catalog has the table's records at least up to here.
     position: i64,
     catalog: Catalog,
+    keys: SecretKeys,
     grouping: Grouping,
     /// The sinks of this round that can't start before their home is stored.
     homeless: Vec<String>,
@@ -217,10 +223,12 @@ struct Following {
 }
 
 impl Following {
-    fn read_catalog(&mut self) {
-        self.catalog = Catalog::read(&self.table).with_next_jobs();
+    async fn read_catalog(&mut self) -> Result<(), Lost> {
+        let catalog = Catalog::read(&self.cluster, &self.table, &mut self.keys).await?;
+        self.catalog = catalog.with_next_jobs();
         self.grouping = self.catalog.grouping();
         self.context.host.set_rosters(self.grouping.rosters.clone());
+        Ok(())
     }
 
     /// What a job is assigned with: its group, or else only itself.
@@ -337,8 +345,10 @@ impl Definitions for Following {
     }
 
     async fn changed(&mut self) -> Result<(), Lost> {
-        self.position = self.table.changed(self.position).await?;
-        self.read_catalog();
+        // The position moves last, because the caller may stop waiting.
+        let position = self.table.changed(self.position).await?;
+        self.read_catalog().await?;
+        self.position = position;
         Ok(())
     }
 }

@@ -7,11 +7,9 @@ mod tables;
 
 use std::time::Instant;
 
-use mainstem_exec::secret::hide_sure_passwords;
 use mainstem_syntax::error::{ErrorClass, SqlError};
 use mainstem_syntax::statement::{Control, Name, ObjectKind, SCHEMAS, Statement, same_text};
 
-use super::create::STORED_PASSWORD;
 use super::{GLANCE, JobListing, Session, StatementResult};
 use crate::catalog::definitions::{Catalog, Change, Definition, Details};
 use crate::catalog::permission::{PermissionError, is_admin, require_admin};
@@ -142,8 +140,8 @@ impl Session {
         if from.is_none() {
             line += &self.summary(name, report.snapshot).await?;
         }
-        if hide_sure_passwords(text) != text {
-            line = format!("{line}\n{STORED_PASSWORD}");
+        if let Some(note) = self.password_note(text).await? {
+            line = format!("{line}\n{note}");
         }
         Ok(line)
     }
@@ -167,8 +165,10 @@ impl Session {
             let error = SqlError::new(format!("the {option} of {name} can't be changed"));
             return Err(error.hint("create another source"));
         }
-        self.change_connector(name, &|it| text.clone_into(&mut it.statement))
-            .await?;
+        self.change_connector(name, &|it| {
+            (it.statement, it.sealed) = (text.to_owned(), Vec::new());
+        })
+        .await?;
         self.audit("sql.replace", name, Some(&old.statement), Some(text));
         let no_worker = || {
             SqlError::new(format!(
@@ -192,8 +192,8 @@ impl Session {
         }
         self.warnings.extend(report.problem);
         let mut line = format!("replaced {name}");
-        if hide_sure_passwords(text) != text {
-            line = format!("{line}\n{STORED_PASSWORD}");
+        if let Some(note) = self.password_note(text).await? {
+            line = format!("{line}\n{note}");
         }
         Ok(line)
     }
@@ -206,8 +206,18 @@ impl Session {
         let (what, done) = match control {
             Control::Pause => ("sql.pause", "paused"),
             Control::Resume => ("sql.resume", "resumed"),
-            Control::Restart => ("sql.restart", "restarted"),
+            Control::Restart | Control::Skip => ("sql.restart", "restarted"),
         };
+        if control == Control::Skip {
+            let cluster = self.connected().await?.cluster.clone();
+            let group = format!(
+                "{}{name}",
+                mainstem_access::own_names::CONNECTOR_GROUP_PREFIX
+            );
+            let read = cluster.committed(&group).await?;
+            let topics = std::collections::BTreeSet::from_iter(read.keys().map(|it| it.0.as_str()));
+            crate::jobs::traces::confirm_gaps(&cluster, &group, &Vec::from_iter(topics)).await?;
+        }
         self.change_connector(name, &|it| it.is_paused = control == Control::Pause)
             .await?;
         self.audit(what, name, None, None);

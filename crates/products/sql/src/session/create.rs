@@ -24,7 +24,7 @@ use crate::define::disorder::Disorder;
 use crate::define::{Draft, free_insert_name};
 
 const REPEATED_ROWS: &str = "a row can arrive twice here, after a crash or if you create the sink again; in a history, its copies have the same _partition and _offset";
-pub(super) const STORED_PASSWORD: &str = "everybody who can read the cluster can read this password; ${env:MAINSTEM_DB_PASSWORD} in its place keeps it on the worker";
+const STORED_PASSWORD: &str = "everybody who can read the cluster can read this password; ${env:MAINSTEM_DB_PASSWORD} in its place keeps it on the worker";
 
 impl Session {
     /// Creating something again with the same definition changes nothing, so a script can run twice.
@@ -71,6 +71,18 @@ impl Session {
             false => format!("{} is unchanged", name.text),
         });
         self.warn_of_disorder(name, done).await
+    }
+
+    /// Warns of a password that is stored as text. That happens on other brokers, unless the user has given a key.
+    pub(super) async fn password_note(
+        &mut self,
+        statement: &str,
+    ) -> Result<Option<&'static str>, SqlError> {
+        let cluster = &self.connected().await?.cluster;
+        let is_exposed = hide_sure_passwords(statement) != statement
+            && !cluster.is_mainstem().await?
+            && cluster.sealing_keys().await?.is_empty();
+        Ok(is_exposed.then_some(STORED_PASSWORD))
     }
 
     /// An inferred source stays once somebody has declared it.
@@ -261,7 +273,7 @@ impl Session {
         let started = self.started(name, created).await?;
         self.warnings.extend(caution.into_inner().flatten());
         let notes = [
-            (hide_sure_passwords(&statement) != statement).then_some(STORED_PASSWORD),
+            self.password_note(&statement).await?,
             may_repeat.into_inner().then_some(REPEATED_ROWS),
         ];
         let notes = notes.into_iter().flatten();

@@ -40,7 +40,6 @@ impl Session {
         let all = self.connected().await?.definitions.catalog().await?;
         let catalog = visible(&self.rights, all.clone());
         catalog.check_readable(&name.text)?;
-        let with_topics = kind == ObjectKind::Table || words.deletes_topic;
         let doomed = match catalog.get(&name.text) {
             // PostgreSQL's catalog lists a source as a table.
             Some(found)
@@ -50,6 +49,9 @@ impl Session {
                 let topic = catalog.topic_of(&name.text).unwrap_or(&name.text);
                 self.deletable_topic((&name.text, topic), None, &all)
                     .await?
+            }
+            Some(found) if found.kind() == kind && kind == ObjectKind::Table => {
+                Box::pin(self.private_topic(&name.text, &all)).await?
             }
             Some(found) if found.kind() == kind => None,
             Some(found) if kind == ObjectKind::Table && found.own_topic().is_some() => {
@@ -66,7 +68,7 @@ impl Session {
             None => {
                 let names = unfinished(&self.rights, &name.text, &all)?;
                 return match names.is_empty() {
-                    false => self.finish_drop(with_topics, &names).await,
+                    false => self.finish_drop((kind, words), &names).await,
                     true => {
                         self.drop_undeclared(kind, name, words, (&all, &catalog))
                             .await
@@ -93,7 +95,7 @@ impl Session {
         for (other, found) in &dropped {
             self.audit("sql.drop", other, Some(&found.statement), None);
         }
-        self.finish_drop(with_topics, &names).await
+        self.finish_drop((kind, words), &names).await
     }
 
     /// A name without a definition can be a topic, such as a loaded file.
@@ -110,8 +112,7 @@ impl Session {
         if is_topic && words.deletes_topic {
             // No definition has an empty name, so each one over the topic counts.
             self.deletable_topic(("", text), None, all).await?;
-            traces::delete_topic(&self.user().await?, text).await?;
-            return Ok(StatementResult::Done(format!("deleted topic {text}")));
+            return self.delete_topic(text).await.map(StatementResult::Done);
         }
         let remedy = is_topic.then(|| {
             format!(
@@ -133,9 +134,10 @@ impl Session {
     /// Deletes what dropped definitions have left, and frees their names.
     async fn finish_drop(
         &mut self,
-        with_topics: bool,
+        (kind, words): (ObjectKind, DropWords),
         names: &[&str],
     ) -> Result<StatementResult, SqlError> {
+        let with_topics = kind == ObjectKind::Table || words.deletes_topic;
         let mut lines = Vec::new();
         for &name in names {
             self.jobs.remove(name);
@@ -146,8 +148,12 @@ impl Session {
             };
             self.clean_up(&unplaced(name), found).await?;
             if with_topics && let Some(topic) = self.own_topic((name, found), &all).await? {
-                traces::delete_topic(&self.user().await?, &topic.name).await?;
-                lines.push(format!("deleted topic {}", topic.name));
+                lines.push(
+                    match found.kind() == ObjectKind::Table && !words.deletes_topic {
+                        true => self.empty_topic(&topic).await?,
+                        false => self.delete_topic(&topic.name).await?,
+                    },
+                );
             }
             self.free_name(name, found).await?;
         }

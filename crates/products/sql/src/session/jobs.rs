@@ -14,8 +14,8 @@ use super::{GLANCE, JobListing, Session, StatementResult, missing};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::check_control;
 use crate::jobs::report::{JobReport, JobState, open_reports, read_reports};
-use crate::jobs::traces;
 use crate::jobs::worker::{SqlWorker, WorkerOptions};
+use crate::jobs::{needs, traces};
 
 /// How long a worker may take to stop a job.
 pub(super) const STOP: Duration = Duration::from_secs(5);
@@ -254,12 +254,22 @@ impl Session {
             }
             None => return Err(missing(name, &catalog)),
         }
+        if let Some(found) = catalog.get(&name.text).filter(|_| control == Control::Skip) {
+            let all = self.connected().await?.definitions.catalog().await?;
+            let found = all.get(&name.text).unwrap_or(found);
+            check_control(&self.rights, (&name.text, found), &all)?;
+            let cluster = self.connected().await?.cluster.clone();
+            for (job, version) in needs::versions(&name.text, found) {
+                let topics = Vec::from_iter(needs::input_topics(version, &all));
+                traces::confirm_gaps(&cluster, &Job::new(job, &[]).id(), &topics).await?;
+            }
+        }
         self.change(&name.text, |found| controlled(found, control))
             .await?;
         let (what, done, state) = match control {
             Control::Pause => ("sql.pause", "paused", JobState::Paused),
             Control::Resume => ("sql.resume", "resumed", JobState::Running),
-            Control::Restart => ("sql.restart", "restarted", JobState::Running),
+            Control::Restart | Control::Skip => ("sql.restart", "restarted", JobState::Running),
         };
         self.audit(what, &name.text, None, None);
         let began = Instant::now();
@@ -299,7 +309,7 @@ impl Session {
 
 /// A job's definition after `PAUSE`, `RESUME` or `RESTART`.
 fn controlled(mut found: Definition, control: Control) -> Definition {
-    if let (Control::Restart, Some(sink)) = (control, found.sink_mut()) {
+    if let (Control::Restart | Control::Skip, Some(sink)) = (control, found.sink_mut()) {
         sink.late_columns.clear();
     }
     match control {
@@ -312,7 +322,7 @@ fn controlled(mut found: Definition, control: Control) -> Definition {
             is_paused: false,
             ..found
         },
-        Control::Restart => Definition {
+        Control::Restart | Control::Skip => Definition {
             is_held: false,
             is_paused: false,
             restarts: found.restarts + 1,

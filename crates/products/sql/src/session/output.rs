@@ -169,6 +169,7 @@ impl Session {
         let own =
             Vec::from_iter(own.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
         if let Some(renewal) = Renewal::plan(cluster, &query.result.topic, &own).await? {
+            crate::jobs::traces::save_rows(cluster, &query.result.topic).await?;
             renewal.apply(cluster, &user).await?;
         }
         Ok(())
@@ -211,7 +212,9 @@ impl Session {
 }
 
 pub(super) fn deleted_leftover(topic: &str) -> String {
-    format!("the rows that a dropped view had left in topic {topic} are deleted")
+    format!(
+        "the rows that a dropped view had left in topic {topic} are deleted; for a week, this brings them back: mainstem topic undelete {topic} --to {topic}_old"
+    )
 }
 
 /// Creates the topic for a result, because a reader may start before the first row.

@@ -5,7 +5,6 @@ use std::time::Instant;
 
 use mainstem_client::{Cluster, OffsetSpec};
 use mainstem_exec::reader::TopicReader;
-use mainstem_exec::topics::OF_TABLE;
 use mainstem_registry::Registry;
 use mainstem_rows::schema::{TopicSchema, identifier};
 use mainstem_syntax::error::SqlError;
@@ -15,8 +14,10 @@ use mainstem_views::limits::SAMPLE_RECORDS;
 
 use super::output::has_records;
 use super::places;
+use super::trash::has_settings_of_table;
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::define::Query;
+use crate::jobs::needs::lasting_topics;
 use crate::limits::SAMPLE_TIME_MAX;
 
 /// The warnings for a new TABLE.
@@ -30,7 +31,9 @@ pub(super) async fn will_lose(
     if !rows.is_table() || !exists {
         return Ok(Vec::new());
     }
-    let Cleanup { expiry, compacts } = Cleanup::of(cluster, topic).await?;
+    let Cleanup {
+        expiry, compacts, ..
+    } = Cleanup::of(cluster, topic).await?.when_held();
     let loss = format!("{name} will lose rows");
     let mut warnings = Vec::from_iter(expiry.map(|expiry| expiry.warning(&loss, topic)));
     if compacts {
@@ -45,12 +48,8 @@ pub(super) async fn old_rows(
     name: &str,
     topic: &str,
 ) -> Result<Option<String>, SqlError> {
-    let configs = cluster.topic_configs(&[topic]).await?;
-    let has = |(name, value): &(&str, &str)| {
-        let mut entries = configs.values().flatten();
-        entries.any(|it| it.name == *name && it.value.as_deref() == Some(*value))
-    };
-    let is_old = OF_TABLE.iter().all(has) && has_records(cluster, topic).await?;
+    let is_old =
+        has_settings_of_table(cluster, topic).await? && has_records(cluster, topic).await?;
     Ok(is_old.then(|| format!(
         "{name} starts with the rows that a dropped table or view has left in topic {topic}; to start empty, run DROP TABLE {} DELETE TOPIC, and create it again",
         identifier(name)
@@ -68,7 +67,9 @@ pub(super) async fn has_lost(
     if !rows.is_table() {
         return Ok(warnings);
     }
-    let Cleanup { expiry, compacts } = Cleanup::of(cluster, topic).await?;
+    let Cleanup {
+        expiry, compacts, ..
+    } = Cleanup::of(cluster, topic).await?.when_held();
     if let Some(expiry) = expiry {
         let places = places(cluster, topic).await?;
         let starts = cluster.offsets(&places, OffsetSpec::Earliest).await?;
@@ -128,10 +129,16 @@ pub(super) async fn needed(
     let limits = match view.retention {
         _ if result.is_table() => Vec::new(),
         Some(millis) => vec![("retention.ms", millis.to_string())],
-        None => lacking(cluster, &result.topic, sources.collect())
-            .await?
-            .map(|(_, limits)| limits)
-            .unwrap_or_default(),
+        None => {
+            let own = Cleanup::of(cluster, &result.topic).await?;
+            let own = if result.closed.is_some() {
+                own.when_held()
+            } else {
+                own
+            };
+            let found = lacking(cluster, own, sources.collect()).await?;
+            found.map(|(_, limits)| limits).unwrap_or_default()
+        }
     };
     Ok(limits
         .into_iter()
@@ -142,10 +149,10 @@ pub(super) async fn needed(
 /// The settings that a topic needs to keep records as long as these inputs do, and the last input that needs one.
 async fn lacking<'a>(
     cluster: &Cluster,
-    topic: &str,
+    own: Cleanup,
     inputs: Vec<&'a str>,
 ) -> Result<Option<(&'a str, Vec<(&'static str, String)>)>, SqlError> {
-    let Some(own) = Cleanup::of(cluster, topic).await?.expiry else {
+    let Some(own) = own.expiry else {
         return Ok(None);
     };
     let own = own.limits();
@@ -195,7 +202,8 @@ pub(super) async fn shortfall(
         .iter()
         .filter_map(|it| catalog.get(it)?.schema.as_ref());
     let sources = inputs.filter(|it| !it.is_table()).map(|it| &*it.topic);
-    Ok(lacking(cluster, topic, sources.collect()).await?.map(|(input, limits)| {
+    let own = Cleanup::of_rows(cluster, topic, catalog).await?;
+    Ok(lacking(cluster, own, sources.collect()).await?.map(|(input, limits)| {
         let sets = Vec::from_iter(limits.iter().map(|(name, value)| format!("--set {name}={value}")));
         format!(
             "{name} loses rows, because topic {topic} deletes records before topic {input} does; to keep them: mainstem topic alter {topic} {}",
@@ -240,7 +248,7 @@ pub(super) async fn note(
     let Some((view, topic)) = stream_view(name, catalog) else {
         return Ok(None);
     };
-    let Expiry { millis, bytes } = Cleanup::of(cluster, topic)
+    let Expiry { millis, bytes } = Cleanup::of_rows(cluster, topic, catalog)
         .await?
         .expiry
         .unwrap_or_default();
@@ -264,6 +272,8 @@ pub(super) async fn compacts(cluster: &Cluster, topic: &str) -> Result<bool, Sql
 struct Cleanup {
     expiry: Option<Expiry>,
     compacts: bool,
+    /// True if nobody has chosen its age limit, and the broker keeps the records that are still needed.
+    yields: bool,
 }
 
 /// When a topic deletes records.
@@ -290,10 +300,34 @@ impl Cleanup {
         let (millis, bytes) = (limit("retention.ms"), limit("retention.bytes"));
         let policy = get("cleanup.policy").unwrap_or_default();
         let deletes = policy.contains("delete") && millis.or(bytes).is_some();
+        let is_default =
+            |it: &mainstem_client::ConfigEntry| it.name == "retention.ms" && it.source == "default";
         Ok(Self {
             expiry: deletes.then_some(Expiry { millis, bytes }),
             compacts: policy.contains("compact"),
+            yields: deletes
+                && configs.values().flatten().any(is_default)
+                && cluster.is_mainstem().await?,
         })
+    }
+
+    /// How it drops the rows of a table or of windows.
+    fn when_held(self) -> Self {
+        let expiry = self.expiry.map(|it| Expiry {
+            millis: it.millis.filter(|_| !self.yields),
+            ..it
+        });
+        Self {
+            expiry: expiry.filter(|it| it.millis.or(it.bytes).is_some()),
+            ..self
+        }
+    }
+
+    /// How the topic of a definition drops its rows.
+    async fn of_rows(cluster: &Cluster, topic: &str, catalog: &Catalog) -> Result<Self, SqlError> {
+        let found = Self::of(cluster, topic).await?;
+        let is_held = found.yields && lasting_topics(cluster, catalog).await?.contains(topic);
+        Ok(if is_held { found.when_held() } else { found })
     }
 }
 

@@ -303,6 +303,7 @@ impl Session {
             .producer
             .get_or_insert_with(|| Producer::new(&user, options));
         let topic = Str::from(&target.rows.topic);
+        let headers = mainstem_exec::topics::own_headers(&target.rows);
         let (mut deliveries, mut unsent) = (Vec::new(), None);
         for Outgoing {
             partition,
@@ -312,6 +313,7 @@ impl Session {
         {
             let record = NewRecord {
                 partition: *partition,
+                headers,
                 ..NewRecord::new(&topic, key.as_deref(), value.as_deref())
             };
             match producer.send(record).await {

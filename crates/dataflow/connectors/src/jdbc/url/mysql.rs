@@ -38,11 +38,13 @@ impl MysqlUrl {
         scheme: &str,
         address: &str,
         mut parameters: Properties,
+        verifies_tls: bool,
     ) -> Result<Self, InvalidOption> {
         let expected = format!("expected jdbc:{scheme}://HOST:PORT/DATABASE, with one host");
         let server = MysqlServer::from_url(&format!("{scheme}:{address}"), None);
         let mut server = server.map_err(|_| problem(&expected))?;
-        server.ssl_mode = mode_of_flags(scheme, &mut parameters);
+        server.ssl_mode = mode_of_flags(scheme, &mut parameters)
+            .unwrap_or(MysqlSslMode::default_for(&server.host, verifies_tls));
         let identity = match ["sslcert", "sslkey"].map(|name| parameters.remove(name)) {
             [Some(certificate), Some(key)] => Some((certificate, key)),
             [None, None] => None,
@@ -86,7 +88,7 @@ impl MysqlUrl {
 }
 
 /// The mode that the older parameters ask for. `sslMode` wins over them.
-fn mode_of_flags(scheme: &str, parameters: &mut Properties) -> MysqlSslMode {
+fn mode_of_flags(scheme: &str, parameters: &mut Properties) -> Option<MysqlSslMode> {
     let mut flag = |name: &str| {
         let value = parameters.remove(name)?.to_ascii_lowercase();
         Some(!matches!(&*value, "false" | "no" | "0"))
@@ -101,9 +103,10 @@ fn mode_of_flags(scheme: &str, parameters: &mut Properties) -> MysqlSslMode {
     // To MySQL's driver, `useSSL=true` is only a preference.
     let is_demanded = scheme == "mariadb" && uses == Some(true);
     match uses {
-        Some(false) => MysqlSslMode::Disabled,
-        _ if verifies || (is_demanded && !trusts) => MysqlSslMode::Verified,
-        _ if requires || is_demanded => MysqlSslMode::Required,
-        _ => MysqlSslMode::Preferred,
+        Some(false) => Some(MysqlSslMode::Disabled),
+        _ if verifies || (is_demanded && !trusts) => Some(MysqlSslMode::Verified),
+        _ if requires || is_demanded => Some(MysqlSslMode::Required),
+        _ if trusts => Some(MysqlSslMode::Preferred),
+        _ => None,
     }
 }

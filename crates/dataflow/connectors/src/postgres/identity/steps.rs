@@ -109,9 +109,9 @@ impl Survey<'_> {
                 let effect = Effect::Set(Replaced { new, ..original });
                 steps.push(alter(table, &wanted.sql, effect));
             } else if let Some(replaced) = replaced {
-                let mut patterns = self.settings.identities.iter();
-                let is_needed = table.is_chosen(self.settings)
-                    && patterns.any(|it| it.tables.is_match(&table.full_name()));
+                let original = old_row(table, replaced.old, |key| key.name == replaced.index);
+                let is_needed =
+                    table.is_chosen(self.settings) && self.wanted(table, original).is_some();
                 if !is_needed || self.harm(table, present(table)).is_some() {
                     steps.extend(self.reset(table, replaced));
                 }

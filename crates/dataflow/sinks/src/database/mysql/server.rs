@@ -29,6 +29,12 @@ pub enum MysqlSslMode {
 }
 
 impl MysqlSslMode {
+    /// See [`crate::default_ssl_mode`].
+    pub fn default_for(host: &str, verifies: bool) -> Self {
+        Self::parse(crate::database::tls::default_ssl_mode(host, verifies))
+            .unwrap_or(Self::Verified)
+    }
+
     /// Reads the names of MySQL's drivers, and those of MariaDB's.
     pub fn parse(name: &str) -> Result<Self, SinkError> {
         Ok(match &*name.to_ascii_lowercase().replace('-', "_") {
@@ -67,7 +73,7 @@ impl MysqlServer {
             user: String::new(),
             password: None,
             database: None,
-            ssl_mode: MysqlSslMode::Preferred,
+            ssl_mode: MysqlSslMode::default_for(host, true),
             roots: None,
             identity: None,
             max_wait: STATEMENT_MAX_WAIT,
@@ -136,6 +142,10 @@ impl MysqlServer {
                             address: format!("{}:{}", self.host, self.port),
                             cause,
                         }
+                    }
+                    mysql_async::Error::Io(mysql_async::IoError::Tls(_))
+                    | mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer) => {
+                        SinkError::MysqlTls(error)
                     }
                     other => other.into(),
                 })

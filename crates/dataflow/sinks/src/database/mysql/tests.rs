@@ -80,7 +80,11 @@ fn a_request_fits_a_packet() {
 #[test]
 fn a_url_names_one_database() {
     for (url, expected) in [
-        ("mariadb://a:p%40@db/shop", "mysql://db:3306/shop Preferred"),
+        ("mariadb://a:p%40@db/shop", "mysql://db:3306/shop Verified"),
+        (
+            "mysql://localhost/shop",
+            "mysql://localhost:3306/shop Preferred",
+        ),
         (
             "mysql://db:1/a?ssl-mode=VERIFY_CA",
             "mysql://db:1/a Verified",

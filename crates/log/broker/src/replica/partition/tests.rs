@@ -318,7 +318,7 @@ fn deleting_a_topic_waits_for_file_access_and_prevents_later_access() {
         drop(file_access);
     });
     let before = disk.operations();
-    let refusal = old.retire(0).expect_err("the topic is gone");
+    let refusal = old.retire(0, i64::MAX).expect_err("the topic is gone");
     assert_eq!(refusal.code(), ErrorCode::UnknownTopicOrPartition);
     assert_eq!(
         disk.operations(),

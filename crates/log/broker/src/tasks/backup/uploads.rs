@@ -19,7 +19,10 @@ use tokio::time::{Instant, sleep_until};
 use super::limits::{FAILURES_MAX, REMOTE_SEGMENTS_MAX, UNPACKED_MAX, UPLOADS_MAX};
 use crate::bucket::Bucket;
 use crate::deployment::peers::asks::Named;
+use crate::limits::HOLDS_WAIT;
 use crate::node::Node;
+use crate::observe::holds::Holds;
+use crate::replica::partition::Partition;
 use crate::replica::partition::Pinned;
 use crate::runtime::tasks::spawn_blocking;
 
@@ -41,6 +44,8 @@ struct Uploads {
     folder: String,
     packs: Option<Arc<Packs>>,
     image: Arc<MetadataImage>,
+    /// They are requested at most once in a round. `None` if that has failed.
+    holds: tokio::sync::OnceCell<Option<Holds>>,
     remote_segments: Arc<Semaphore>,
     /// Nothing counts until the round ends, so a large backlog takes several.
     deadline: Instant,
@@ -93,6 +98,7 @@ pub(super) async fn upload_all(
         stamp,
         folder,
         packs,
+        holds: tokio::sync::OnceCell::new(),
         remote_segments: Arc::new(Semaphore::new(REMOTE_SEGMENTS_MAX)),
         deadline: Instant::now() + bucket.config.age_max() / 2,
         bytes_per_second: node
@@ -120,6 +126,23 @@ pub(super) async fn upload_all(
 }
 
 impl Uploads {
+    async fn first_held(&self, partition: &Partition) -> i64 {
+        let request = async || {
+            let Some(source) = &self.node.config.holds else {
+                return Some(Holds::default());
+            };
+            let (reply, holds) = tokio::sync::oneshot::channel();
+            source.request(Box::new(move |holds| drop(reply.send(holds))));
+            tokio::time::timeout(HOLDS_WAIT, holds)
+                .await
+                .ok()?
+                .ok()
+                .map(Holds::new)
+        };
+        let holds = self.holds.get_or_init(request).await.as_ref();
+        holds.map_or(0, |it| it.first_held(&partition.topic, partition.index))
+    }
+
     async fn upload(&self, pinned: Pinned) -> Outcome {
         let (id, image, mut cut) = (pinned.led.id(), &*self.image, (*pinned.cut).clone());
         let now_ms = self.node.clock.steady_ms();
@@ -128,6 +151,19 @@ impl Uploads {
             && !self.node.clock.is_confirmed()
         {
             *retention_ms = -1;
+        }
+        let old = head_store::head(image, id).unwrap_or_default();
+        if let RetentionPolicy::Tiered {
+            retention_ms: retention_ms @ 0..,
+            first_held,
+            ..
+        } = &mut cut.policy
+            && pinned.led.retention_yields()
+        {
+            *first_held = match old.may_be_older_than(now_ms - *retention_ms) {
+                true => self.first_held(&pinned.led).await,
+                false => 0,
+            };
         }
         let key_prefix = KeyPrefix::new(&self.bucket.store, &self.folder, id);
         let upload = Upload {
@@ -138,7 +174,6 @@ impl Uploads {
             now_ms,
             complete_ms: keys::number(image, keys::COMPLETE).unwrap_or(0),
         };
-        let old = head_store::head(image, id).unwrap_or_default();
         let (mut head, mut problem) = (
             old.clone(),
             lock(&self.failures).get(FAILURES_MAX - 1).cloned(),

@@ -5,15 +5,14 @@ use std::process::Stdio;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use mainstem_access::Operation;
-use mainstem_client::{
-    ClientError, Cluster, Deliveries, NewRecord, OffsetSpec, Producer, ProducerOptions,
-};
+use mainstem_client::load::TopicLoad;
+use mainstem_client::{ClientError, Cluster, NewRecord, OffsetSpec, ProducerOptions};
 use mainstem_protocol::Str;
 use mainstem_protocol::compress::Codec;
 use mainstem_terminal::TerminalError;
 use mainstem_terminal::produce::columns::{self, Columns};
 use mainstem_terminal::produce::printed::Summary;
-use mainstem_terminal::produce::topic;
+use mainstem_terminal::produce::{fits_one_batch, topic};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
@@ -112,16 +111,22 @@ async fn post(
     {
         refuse_internal(&console, &found)?;
     }
-    let loaded = tokio::time::timeout(
-        FILE_TIME_MAX,
-        Box::pin(load(&cluster, &topic, &options, file)),
-    )
-    .await;
-    let slow = |_| {
-        ApiError::unavailable("The file takes too long, and a part of it may be loaded.")
-            .remedy(format!("Run: mainstem produce {topic} FILE"))
+    let mut open = None;
+    let loading = Box::pin(load(&cluster, &topic, &options, file, &mut open));
+    let error = match tokio::time::timeout(FILE_TIME_MAX, loading).await {
+        Ok(Ok(loaded)) => return Ok(Json(loaded)),
+        Ok(Err(error)) => error,
+        Err(_) => ApiError::unavailable("The file takes too long.")
+            .remedy(format!("Run: mainstem produce {topic} FILE")),
     };
-    loaded.map_err(slow)?.map(Json)
+    let Some(open) = open else {
+        return Err(error);
+    };
+    let is_atomic = open.is_atomic();
+    Err(match Box::pin(open.abort()).await {
+        Ok(()) if is_atomic => error,
+        _ => error.remedy("Look at the topic before you load the file again."),
+    })
 }
 
 async fn load(
@@ -129,6 +134,7 @@ async fn load(
     topic: &str,
     options: &FileOptions,
     file: Bytes,
+    load: &mut Option<TopicLoad>,
 ) -> Result<LoadedFile, ApiError> {
     let stored = match options.action {
         FileAction::Add => Columns::stored(cluster, topic).await,
@@ -160,15 +166,11 @@ async fn load(
         has_records: has_records(cluster, topic).await?,
         notes: Vec::new(),
     };
-    let mut first = Vec::new();
-    while first.len() < FILE_SAMPLE
-        && let Some(value) = reader.next().await?
-    {
-        loaded
-            .sample
-            .push(String::from_utf8_lossy(&value).into_owned());
-        first.push(value);
-    }
+    let first = reader.sample().await?;
+    let texts = first
+        .iter()
+        .map(|it| String::from_utf8_lossy(it).into_owned());
+    loaded.sample.extend(texts);
     if options.action == FileAction::Check {
         return Ok(loaded);
     }
@@ -179,19 +181,23 @@ async fn load(
             );
         }
         let again = Reader::start(options, &stored, &upload)?;
-        (loaded.warnings).extend(replace(cluster, topic, again).await?);
+        (loaded.warnings).extend(replace(cluster, topic, again, load).await?);
     }
     let tell = |note: &str| loaded.notes.push(note.to_owned());
     // The page has buttons instead of commands.
-    topic::find_or_create(cluster, topic, tell, |_| {})
+    let partitions = topic::find_or_create(cluster, topic, tell, |_| {})
         .await
         .map_err(refusal)?;
+    loaded
+        .warnings
+        .extend(topic::keep_forever(cluster, topic).await);
     if let Some(property) = property
         && let Err(error) = columns::store(cluster, topic, property).await
     {
         loaded.warnings.push(columns::not_stored(topic, &error));
     }
-    send(cluster, &topic.into(), first, &mut reader).await?;
+    let target = (cluster, &topic.into(), partitions);
+    send(target, load, first, &mut reader).await?;
     Ok(loaded)
 }
 
@@ -200,6 +206,7 @@ async fn replace(
     cluster: &Cluster,
     topic: &str,
     mut reader: Reader,
+    load: &mut Option<TopicLoad>,
 ) -> Result<Option<String>, ApiError> {
     let prepared = topic::prepare_replacement(cluster, topic, Codec::None).await;
     let Some(mut dry_run) = prepared.map_err(refusal)? else {
@@ -214,6 +221,7 @@ async fn replace(
     let warning = topic::conclude(&mut dry_run, topic)
         .await
         .map_err(refusal)?;
+    *load = Some(TopicLoad::replace(cluster, topic, producer_options()).await?);
     topic::empty(cluster, topic, false).await.map_err(refusal)?;
     Ok(warning)
 }
@@ -229,42 +237,50 @@ async fn has_records(cluster: &Cluster, topic: &str) -> Result<bool, ClientError
         != cluster.offsets(&places, OffsetSpec::Latest).await?)
 }
 
-/// Sends the `first` records, and then the reader's.
+/// Sends the `first` records, and then the reader's, all or none. `load` is that of a replacement.
 async fn send(
-    cluster: &Cluster,
-    topic: &Str,
-    first: Vec<Vec<u8>>,
+    (cluster, topic, partitions): (&Cluster, &Str, i32),
+    load: &mut Option<TopicLoad>,
+    mut values: Vec<Vec<u8>>,
     reader: &mut Reader,
 ) -> Result<(), ApiError> {
-    let options = ProducerOptions {
-        delivery_timeout: CLUSTER_TIMEOUT,
-        stop_at_failure: true,
-        ..ProducerOptions::default()
-    };
-    let (producer, mut deliveries) = (Producer::new(cluster, options), Deliveries::default());
-    let (mut first, failed) = (first.into_iter(), |error| {
-        ApiError::from(ClientError::from(error))
-    });
-    let sending = async {
-        while let Some(value) = match first.next() {
-            None => reader.next().await?,
-            known => known,
-        } {
-            let sent = producer
-                .send(NewRecord::new(topic, None, Some(&value)))
-                .await;
-            deliveries.push(sent.map_err(failed)?);
-            deliveries.check().map_err(failed)?;
+    let mut has_ended = false;
+    while !has_ended {
+        let mut bytes = 0;
+        while !has_ended && bytes < producer_options().batch_bytes {
+            let next = reader.next().await?;
+            (has_ended, bytes) = (
+                next.is_none(),
+                bytes + next.as_ref().map_or(0, Vec::len) + 1,
+            );
+            values.extend(next);
         }
-        Ok(())
-    };
-    let mut result: Result<(), ApiError> = sending.await;
-    producer.flush();
-    while let Err(error) = deliveries.settle().await {
-        result = result.and(Err(failed(error)));
+        let records = Vec::from_iter(
+            values
+                .iter()
+                .map(|it| NewRecord::new(topic, None, Some(it))),
+        );
+        let load = match load {
+            Some(load) => load,
+            None if has_ended && fits_one_batch(&records, partitions, &producer_options()) => {
+                load.insert(TopicLoad::plain(cluster, topic, producer_options()))
+            }
+            None => load.insert(TopicLoad::begin(cluster, topic, producer_options()).await?),
+        };
+        load.append(&records).await?;
+        if has_ended {
+            load.commit().await?;
+        }
+        values.clear();
     }
-    let stored = deliveries.stored();
-    result.map_err(|error| error.remedy(format!("The topic has got at least {stored} of the records. Look at it before you load the file again.")))
+    Ok(())
+}
+
+fn producer_options() -> ProducerOptions {
+    ProducerOptions {
+        delivery_timeout: CLUSTER_TIMEOUT,
+        ..ProducerOptions::default()
+    }
 }
 
 impl Upload {
@@ -329,6 +345,16 @@ impl Reader {
             child,
             output: BufReader::new(output),
         })
+    }
+
+    async fn sample(&mut self) -> Result<Vec<Vec<u8>>, ApiError> {
+        let mut first = Vec::new();
+        while first.len() < FILE_SAMPLE
+            && let Some(value) = self.next().await?
+        {
+            first.push(value);
+        }
+        Ok(first)
     }
 
     /// `None` after the last line, if the child has succeeded.

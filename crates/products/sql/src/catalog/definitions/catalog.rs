@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
-use mainstem_client::LogTable;
+use mainstem_client::{ClientError, Cluster, LogTable, SecretKeys};
 use mainstem_syntax::error::SqlError;
 
 use super::index::{Index, Sinks};
-use super::{Change, Definition, Details, format, unreadable};
+use super::{Change, Definition, Details, format, secrets, unreadable};
 
 /// All definitions by name. A clone shares them, and their index.
 #[derive(Clone, Debug, Default)]
@@ -29,10 +29,36 @@ impl Catalog {
             .is_some_and(|it| it.is_inferred() || it.own_topic().is_some())
     }
 
-    pub(crate) fn read(table: &LogTable) -> Self {
+    /// `keys` are those that the caller has got so far. It asks the cluster only if they don't open everything.
+    pub(crate) async fn read(
+        cluster: &Cluster,
+        table: &LogTable,
+        keys: &mut SecretKeys,
+    ) -> Result<Self, ClientError> {
+        let catalog = Self::decode(table, keys);
+        if !catalog.all().any(|(_, it)| it.lacks_secrets()) {
+            return Ok(catalog);
+        }
+        match cluster.secret_keys(SecretKeys::default()).await {
+            // Such a reader may see everything but the passwords.
+            Err(error) if error.is_denied() => Ok(catalog),
+            found => Ok(if keys.merge(&found?) {
+                Self::decode(table, keys)
+            } else {
+                catalog
+            }),
+        }
+    }
+
+    /// The definitions and the asides.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&String, &Definition)> {
+        self.definitions.iter().chain(&*self.asides)
+    }
+
+    fn decode(table: &LogTable, keys: &SecretKeys) -> Self {
         let read = |(name, value): (&bytes::Bytes, &bytes::Bytes)| {
             let name = std::str::from_utf8(name).ok()?.to_owned();
-            Some((name, format::decode(value)))
+            Some((name, format::decode(value).unseal(keys)))
         };
         let ((asides, definitions), format) = table.read(|entries| {
             let all = entries.iter().filter_map(read);
@@ -135,6 +161,9 @@ impl Catalog {
     /// The same for a job and for the names that it uses.
     pub(crate) fn check_runnable(&self, name: &str) -> Result<(), SqlError> {
         self.check_readable(name)?;
+        if self.get(name).is_some_and(|it| !it.sealed.is_empty()) {
+            return Err(secrets::missing_key(name));
+        }
         let mut used = self.get(name).into_iter().flat_map(Definition::uses);
         used.try_for_each(|used| self.check_readable(used))
     }

@@ -146,6 +146,8 @@ pub(crate) struct SinkDetails {
     pub(crate) narrower: Vec<(String, ColumnType)>,
     /// The columns that it got after it had copied rows. It compares its table at each start, until that has no difference.
     pub(crate) late_columns: Vec<String>,
+    /// False if release 0.5 has created it, and the certificate of its database has never passed a check.
+    pub(crate) verifies_tls: bool,
 }
 
 /// The topic of a dropped view.

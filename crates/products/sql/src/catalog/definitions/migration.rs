@@ -10,8 +10,7 @@ use super::{Catalog, Change, Definition};
 
 /// Every definition that this release can read, in its new form.
 pub(super) fn migrated(catalog: &Catalog) -> Vec<Change> {
-    let all = catalog.definitions.iter().chain(&*catalog.asides);
-    let readable = all.filter(|(_, it)| it.unreadable().is_none());
+    let readable = catalog.all().filter(|(_, it)| it.unreadable().is_none());
     let changes = readable.map(|(name, old)| {
         let mut new = old.clone();
         migrate(&mut new, catalog);

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use mainstem_client::{Cluster, LogTable, TableError};
+use mainstem_client::{Cluster, LogTable, SecretKeys, TableError};
 use mainstem_jobs::upgrade::{self, UpgradeBlocker};
 use mainstem_stdx::Backoff;
 use mainstem_syntax::error::{SqlError, Unavailable};
 
-use super::{Catalog, Change, DEFINITIONS, format, migration, unreadable};
+use super::{Catalog, Change, DEFINITIONS, Definition, format, migration, unreadable};
 
 const ONLY_ADMINS: &str = "only admins may read the definitions; others log in and let the node run their SQL: mainstem sql --console-url URL";
 
@@ -22,6 +22,7 @@ pub(crate) struct Definitions {
     table: Option<LogTable>,
     /// The last one that was read, with the position of the table then.
     known: Option<(i64, Catalog)>,
+    keys: SecretKeys,
 }
 
 impl Definitions {
@@ -30,6 +31,7 @@ impl Definitions {
             cluster,
             table: None,
             known: None,
+            keys: SecretKeys::default(),
         }
     }
 
@@ -61,10 +63,12 @@ impl Definitions {
         };
         let position = table.position().map_err(failed)?;
         self.known.take_if(|it| it.0 != position);
-        let known = self
-            .known
-            .get_or_insert_with(|| (position, Catalog::read(table)));
-        Ok(known.1.clone())
+        if let Some((_, known)) = &self.known {
+            return Ok(known.clone());
+        }
+        let catalog = Catalog::read(&self.cluster, table, &mut self.keys).await?;
+        self.known = Some((position, catalog.clone()));
+        Ok(catalog)
     }
 
     /// Decides on the newest definitions and stores the changes. If somebody else changes them meanwhile, it decides again.
@@ -119,7 +123,7 @@ impl Definitions {
         let mut backoff = Backoff::new(RETRY.0, RETRY.1);
         loop {
             let mut writer = table.claim(DEFINITIONS).await.map_err(failed)?;
-            let catalog = Catalog::read(table);
+            let catalog = Catalog::read(&self.cluster, table, &mut self.keys).await?;
             let changes = decide(&catalog).await?;
             let is_first = catalog.format.is_none() && catalog.is_unused();
             let is_current = catalog.is_migrated()
@@ -130,13 +134,24 @@ impl Definitions {
             } else {
                 format::PREVIOUS
             };
+            let has_secrets = changes
+                .iter()
+                .any(|(_, new)| new.as_ref().is_some_and(Definition::has_secrets));
+            let keys = match is_current && has_secrets {
+                true => self.cluster.sealing_keys().await?,
+                false => SecretKeys::default(),
+            };
+            // Dropped definitions have left passwords too.
+            if migrates && !catalog.is_migrated() && !is_first {
+                self.cluster.compact_soon(DEFINITIONS).await?;
+            }
             let mut values = Vec::new();
             for (name, new) in &changes {
                 catalog.check_readable(name)?;
                 let old = table.get(name.as_bytes());
                 let value = new
                     .as_ref()
-                    .map(|new| format::encode(new, old.as_deref(), version));
+                    .map(|new| format::encode(&new.clone().seal(&keys), old.as_deref(), version));
                 values.push(
                     value
                         .transpose()

@@ -105,6 +105,7 @@ impl Switch {
         if let Some(id) = &next.displaces
             && (cluster.find_topic(rows).await?).is_some_and(|it| it.id == *id)
         {
+            traces::save_rows(&cluster, rows).await?;
             traces::delete_topic(&user, rows).await?;
         }
         for renewal in &next.renewals {

@@ -8,13 +8,14 @@ use futures::FutureExt;
 use mainstem_access::{Caller, Permissions, Principal};
 use mainstem_dialect::memory;
 use mainstem_exec::secret::{check_secret, hide_passwords};
+use mainstem_exec::sink::SinkJob;
 use mainstem_jobs::limits::RESTART;
 use mainstem_jobs::worker::{Activity, Slot, Slots};
 use mainstem_jobs::{DescriptorNeeds, GroupPlan, JobError, JobHost, JobStatus, RunningJob};
 use mainstem_problem::{Problem, ProblemKind};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
-use mainstem_security::Site;
+use mainstem_security::{Files, Site};
 
 use super::excess::{Held, excess};
 use super::launch::Launch;
@@ -28,6 +29,7 @@ use crate::jobs::reconcile::{Comparison, sharer, uncopied};
 use crate::jobs::report::{JobReport, JobState};
 use crate::jobs::subject::Subject;
 use crate::jobs::switch;
+use crate::jobs::upstream::UpstreamTopics;
 
 /// What the jobs of one worker share.
 pub(super) struct Context {
@@ -367,10 +369,8 @@ fn spawn(
     run: &Run,
 ) -> Result<RunningJob, String> {
     if let Some(Role::Switches(root, number)) = definition.role().cloned() {
-        let (cluster, owners) = (
-            context.options.cluster.clone(),
-            context.options.owners.clone(),
-        );
+        let cluster = context.options.cluster.clone();
+        let owners = context.options.owners.clone();
         let run = move |status| switch::run(cluster, owners, (root, number), status);
         let started = Launch::new(context, name, definition)?.start(name, run);
         return started.map_err(|error| error.to_string());
@@ -417,14 +417,15 @@ fn spawn(
             };
             noted(growth.run(&status, &start).await)
         }),
-        Subject::Sink(sink) => {
-            if let Some(path) = sink.file() {
-                files.permit_path(&path)?;
-            }
-            let mut secrets = sink.secrets().into_iter();
-            secrets.try_for_each(|secret| check_secret(&files, &secret))?;
+        Subject::Sink(mut sink) => {
+            let upstream = check_sink(&sink, &files, definition, catalog)?;
             let late = (!definition.late_columns().is_empty()).then(|| definition.run());
             launch.start(name, move |status| async move {
+                let reading = Box::pin(upstream.tables(&comparison.cluster));
+                match status.unless_stopped(reading).await {
+                    Some(tables) => sink.upstream = tables,
+                    None => return Ok(()),
+                }
                 comparison.schedule(&status, late);
                 let start = |outgrowth| {
                     let mut sink = sink.clone();
@@ -436,4 +437,22 @@ fn spawn(
         }
     };
     started.map_err(|error| error.to_string())
+}
+
+/// Fails if this worker may not use the sink's files. Returns the topics of the tables that the sink must avoid.
+fn check_sink(
+    sink: &SinkJob,
+    files: &Files,
+    definition: &Definition,
+    catalog: &Catalog,
+) -> Result<UpstreamTopics, String> {
+    if let Some(path) = sink.file() {
+        files.permit_path(&path)?;
+    }
+    let mut secrets = sink.secrets().into_iter();
+    secrets.try_for_each(|secret| check_secret(files, &secret))?;
+    Ok(match sink.has_database_server() {
+        true => UpstreamTopics::of(&Vec::from_iter(definition.reads.iter().cloned()), catalog),
+        false => UpstreamTopics::default(),
+    })
 }

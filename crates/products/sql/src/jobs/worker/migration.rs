@@ -4,18 +4,66 @@ use std::convert::Infallible;
 
 use mainstem_client::{Cluster, ClusterOptions};
 use mainstem_jobs::TopicWatch;
+use mainstem_security::Files;
 use mainstem_syntax::error::SqlError;
 
-use crate::catalog::definitions::{DEFINITIONS, Definitions};
-use crate::limits::MIGRATION_LOOK;
+use crate::catalog::definitions::{Catalog, DEFINITIONS, Definitions, OWN_RESTART};
+use crate::jobs::stored_sink::stored_sink;
+use crate::limits::{CERTIFICATE_LOOK, MIGRATION_LOOK};
 
-pub(super) async fn run(options: ClusterOptions, topics: TopicWatch) -> Infallible {
+pub(super) async fn run(options: ClusterOptions, files: Files, topics: TopicWatch) -> Infallible {
     topics.until_it_may_exist(DEFINITIONS).await;
     while let Err(error) = migrate(&options).await {
         tracing::debug!(%error, "the SQL definitions can't be migrated now");
         tokio::time::sleep(MIGRATION_LOOK).await;
     }
-    std::future::pending().await
+    loop {
+        match demand_certificates(&options, &files).await {
+            Ok(0) => return std::future::pending().await,
+            Ok(_) => {}
+            Err(error) => {
+                tracing::debug!(%error, "the certificates of databases can't be checked now");
+            }
+        }
+        tokio::time::sleep(CERTIFICATE_LOOK).await;
+    }
+}
+
+/// Lets each older sink demand a verified certificate, if its database has one. Returns how many sinks it has checked.
+async fn demand_certificates(options: &ClusterOptions, files: &Files) -> Result<usize, SqlError> {
+    let mut definitions = Definitions::new(Cluster::connect(options.clone()).await?);
+    let (catalog, mut checked) = (definitions.catalog().await?, 0);
+    for (name, old) in catalog.jobs() {
+        let is_lenient = old.sink().is_some_and(|it| !it.verifies_tls) && !old.is_held;
+        let Some(server) = is_lenient
+            .then(|| stored_sink(old, &catalog).ok()?.database_server(files))
+            .flatten()
+        else {
+            continue;
+        };
+        checked += 1;
+        if server.has_trusted_certificate().await {
+            let decide = async |now: &Catalog| {
+                let mut same = now
+                    .get(name)
+                    .filter(|it| it.statement == old.statement)
+                    .cloned();
+                if let Some(it) = &mut same {
+                    it.restarts += OWN_RESTART;
+                    it.sink_mut()
+                        .into_iter()
+                        .for_each(|sink| sink.verifies_tls = true);
+                }
+                Ok(Vec::from_iter(same.map(|it| (name.to_owned(), Some(it)))))
+            };
+            definitions.change(decide).await?;
+            tracing::info!(
+                sink = name,
+                "its database has a trusted certificate, so it demands one from now on"
+            );
+        }
+    }
+    Ok(checked)
 }
 
 async fn migrate(options: &ClusterOptions) -> Result<(), SqlError> {

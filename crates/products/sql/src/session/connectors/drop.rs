@@ -89,11 +89,11 @@ impl Session {
         {
             let (tables, user) = (self.tables_of(name).await?, self.user().await?);
             for (topic, _) in &tables {
-                traces::delete_topic(&user, topic).await?;
+                self.delete_topic(topic).await?;
             }
             traces::delete_topic(&user, &tables_topic(name)).await?;
             lines.push(format!(
-                "deleted the topics of its tables: {}",
+                "deleted the topics of its tables: {}; for a week, mainstem topic undelete brings each back",
                 tables.len()
             ));
         }

@@ -78,7 +78,7 @@ fn retention_during_a_pass_is_not_a_failure() {
     );
     let mut pass = begin(&partition);
     pass.step().expect("a step");
-    let removed = partition.retire(0).expect("the topic exists");
+    let removed = partition.retire(0, i64::MAX).expect("the topic exists");
     removed.expect("the files are gone");
     let ended = finish(pass);
     assert!(matches!(ended, Err(PassError::Outdated)), "{ended:?}");
@@ -110,7 +110,7 @@ fn a_bad_segment_stops_compaction_only_until_its_cause_is_gone() {
         ..small
     };
     let partition = fails(&expiring);
-    let removed = partition.retire(0).expect("the topic exists");
+    let removed = partition.retire(0, i64::MAX).expect("the topic exists");
     removed.expect("the files are gone");
     assert!(!partition.is_uncompactable());
     assert!(partition.compaction_need(0).is_some());
