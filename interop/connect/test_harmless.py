@@ -46,6 +46,40 @@ def test_a_sink_of_one_table_or_view_refuses_the_table_that_its_rows_come_from(r
     assert list(server.sql("SELECT sum(n) FROM accounts")) == [(0,)]
 
 
+def test_a_sink_refuses_a_partition_or_a_view_of_its_source(postgres, node):
+    migrate(postgres, "CREATE TABLE a (id int PRIMARY KEY, n int) PARTITION BY RANGE (id); CREATE TABLE part PARTITION OF a DEFAULT")
+    migrate(postgres, "CREATE VIEW near AS TABLE part; CREATE VIEW far AS TABLE near; INSERT INTO a VALUES (1, 0)")
+    node.sql(source(postgres))
+    one = f"CREATE SINK one FROM shop.a WITH (connector = 'postgres', url = '{postgres.url()}', table = '{{}}', existing.rows = 'keep')"
+    for table in ("part", "public.far"):
+        assert "would overwrite" in node.refusal("sql", "--wait", "-e", one.format(table))
+        node.sql("DROP SINK IF EXISTS one")
+
+
+def test_a_sink_gets_a_new_password(postgres, node, eventually):
+    migrate(postgres, f"{ACCOUNTS}; CREATE DATABASE copy; CREATE USER etl SUPERUSER PASSWORD 'old'")
+
+    def sinks(password):
+        url = f"postgres://etl:{password}@127.0.0.1:{postgres.port}/copy"
+        return f"{sink('postgres', url)}; CREATE SINK one FROM shop.accounts WITH (connector = 'postgres', url = '{url}')"
+
+    node.sql(f"{source(postgres)}; {sinks('old')}")
+    migrate(postgres, "ALTER USER etl PASSWORD 'n@w'; SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'etl'; UPDATE accounts SET n = 1")
+    replace = sinks("n@w").replace("CREATE", "CREATE OR REPLACE")
+    assert "only the passwords" in node.refusal("sql", "-e", replace.replace("/copy", "/postgres"))
+    node.sql(replace)
+    for name in ("copy", "one"):
+        eventually(name, lambda name=name: node.refusal("reconcile", name), "")
+
+
+def test_columns_that_swap_their_names_are_repaired(postgres, node, eventually):
+    migrate(postgres, f"CREATE TABLE a (id int PRIMARY KEY, n int, x text, y text); INSERT INTO a VALUES (1, 0, {LONG_TEXT}, 'y' || {LONG_TEXT})")
+    node.sql(source(postgres))
+    text = "SELECT n, length(x) FROM {}a"
+    postgres.sql("ALTER TABLE a RENAME x TO t; ALTER TABLE a RENAME y TO x; ALTER TABLE a RENAME t TO y; UPDATE a SET n = 1")
+    eventually("the repair", lambda: read(node, text.format("shop.")), (postgres.sql(text.format("")), ""), seconds=90)
+
+
 def test_a_source_leaves_out_its_own_copies(postgres, node, eventually):
     migrate(postgres, f"{ACCOUNTS}; CREATE SCHEMA copy")
     node.sql(f"{source(postgres)}; {sink('postgres', postgres.url() + '?currentSchema=copy')}")
@@ -135,18 +169,32 @@ def test_events_are_those_of_a_full_identity(postgres, node, eventually):
     assert identities(postgres)["plain"] == "d"
 
 
-def test_a_large_value_without_a_last_version_is_repaired(postgres, node, eventually):
-    migrate(postgres, f"CREATE TABLE a (id int PRIMARY KEY, n int, note text); INSERT INTO a VALUES (1, 1, {LONG_TEXT})")
-    node.sql(source(postgres))
-    eventually("the snapshot", lambda: read(node, "SELECT n FROM shop.a"), ([(1,)], ""))
-    node.run("topic", "alter", "shop.a", "--set", "cleanup.policy=delete")
-    node.run("topic", "trim", "shop.a", "--all", "--yes")
+@pytest.mark.parametrize("cause", ["attached", "expired"])
+def test_a_large_value_without_a_last_version_is_repaired(postgres, node, eventually, cause):
+    migrate(postgres, "CREATE TABLE a (id int PRIMARY KEY, n int, note text) PARTITION BY LIST (id); CREATE TABLE part (LIKE a)")
+    postgres.sql(f"INSERT INTO part VALUES (1, 1, {LONG_TEXT})")
+    attach = "ALTER TABLE a ATTACH PARTITION part DEFAULT"
+    if cause == "attached":
+        node.sql(source(postgres))
+        postgres.sql(f"{attach}; UPDATE a SET n = 2")
+    else:
+        postgres.sql(attach)
+        node.sql(source(postgres))
+        eventually("the snapshot", lambda: read(node, "SELECT n FROM shop.a"), ([(1,)], ""))
+        node.run("topic", "alter", "shop.a", "--set", "cleanup.policy=delete")
+        node.run("topic", "trim", "shop.a", "--all", "--yes")
+        postgres.sql("UPDATE a SET n = 2")
     text = "SELECT n, length(note) FROM {}a"
-    for n in (2, 3):
-        postgres.sql(f"UPDATE a SET n = {n}")
+
+    def await_row():
         eventually("the row", lambda: read(node, text.format("shop.")), (postgres.sql(text.format("")), ""), seconds=90)
-    # The second update continues the row that the repair has written.
-    assert [(it["op"], it["before"] is not None) for it in events(node, "a")] == [("u", False), ("r", False), ("u", True)]
+
+    await_row()
+    postgres.sql("UPDATE a SET n = 3")
+    await_row()
+    # The second update continues the row that the repair has written. Only a shortened topic needs the first one for its repair.
+    first = [("u", False)] * (cause == "expired")
+    assert [(it["op"], it["before"] is not None) for it in events(node, "a")] == [*first, ("r", False), ("u", True)]
 
 
 def test_deleting_a_connector_frees_only_what_it_has_created(postgres, node):
@@ -161,7 +209,9 @@ def test_deleting_a_connector_frees_only_what_it_has_created(postgres, node):
         node.run("connector", "delete", name, "--yes")
 
     migrate(postgres, ACCOUNTS)
+    node.sql(source(postgres))
     run_and_delete("own")
+    node.sql("DROP SOURCE shop")
     assert state() == [[], []]
     postgres.sql("CREATE PUBLICATION dbz_publication FOR TABLE accounts")
     postgres.sql("SELECT pg_create_logical_replication_slot('given', 'pgoutput')")

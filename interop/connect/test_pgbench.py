@@ -1,6 +1,6 @@
 """`pgbench` runs beside a source, `pg_dump`, new partitions and migrations. None of its statements fails, or waits 250 ms for a lock.
 
-Only the table that gets a virtual column may refuse updates for a moment. `INITDB_13`, `INITDB_15` and `INITDB_18` name installed versions.
+Only the table that loses its key may refuse updates for a moment. `INITDB_13`, `INITDB_15` and `INITDB_18` name installed versions.
 """
 
 import os
@@ -32,7 +32,7 @@ def seconds_until_updates_work(server, table):
     def works():
         try:
             server.sql(f"UPDATE {table} SET n = n + 1")
-        except psycopg.errors.InvalidColumnReference:
+        except psycopg.errors.ObjectNotInPrerequisiteState:
             return False
         return True
 
@@ -63,9 +63,12 @@ def test_the_application_never_waits_for_the_source(server, node, eventually):
         server.sql("UPDATE wide SET n = n + 1")
         if server.version >= 18:
             server.sql("ALTER TABLE wide ADD virtual int GENERATED ALWAYS AS (n * 3) VIRTUAL")
-            window = seconds_until_updates_work(server, "wide")
-            print(f"updates failed for {window:.2f} s")
-            assert window < WINDOW_SECONDS_MAX
+        server.sql("UPDATE wide SET n = n + 1")
+        server.sql("ALTER TABLE wide DROP CONSTRAINT wide_pkey")
+        window = seconds_until_updates_work(server, "wide")
+        print(f"updates failed for {window:.2f} s")
+        assert window < WINDOW_SECONDS_MAX
+        server.sql("ALTER TABLE wide ADD PRIMARY KEY (id)")
         for text in ("SELECT sum(n) FROM {}wide", "SELECT count(*) FROM {}days"):
             eventually(text, lambda text=text: read(node, text.format("shop.")), (server.sql(text.format("")), ""))
         assert load.poll() is None
@@ -73,7 +76,7 @@ def test_the_application_never_waits_for_the_source(server, node, eventually):
         load.terminate()
     assert "error" not in load.communicate()[1].lower()
     eventually("the balances", lambda: read(node, TOTAL.format("shop.")) == (server.sql(TOTAL.format("")), ""), True)
-    node.sql("DROP SOURCE shop")
     assert server.sql("SELECT relname FROM pg_class WHERE relreplident = 'f'") == []
+    node.sql("DROP SOURCE shop")
     log = server.log.read_text().splitlines()
     assert [line for line in log if line.startswith("pgbench:") and ("ERROR" in line or ("still waiting" in line and " on relation" in line))] == []

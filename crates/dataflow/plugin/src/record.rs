@@ -37,4 +37,6 @@ pub struct Unsent {
     pub lacks_before: bool,
     /// The places of the fields in `after` that the change has left as they were.
     pub unchanged: Vec<usize>,
+    /// True if a repair would write the row, even if its topic has no record of it.
+    pub is_repairable: bool,
 }

@@ -2,8 +2,6 @@
 //!
 //! The runtime writes records and positions in one transaction. So a source that can continue at a position is exactly once.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -104,9 +102,9 @@ pub trait Source {
         &[]
     }
 
-    /// Called before the commit, if these topics get events with [unsent](crate::Unsent) values that no last version has. The offsets
-    /// that it returns are part of that commit.
-    fn note_incomplete(&mut self, _topics: &BTreeSet<Arc<str>>) -> Vec<SourceOffset> {
+    /// Called before the commit, if an event has [unsent](crate::Unsent) values that no last version has. The offsets that it
+    /// returns are part of that commit.
+    fn note_incomplete(&mut self, _topic: &str) -> Vec<SourceOffset> {
         Vec::new()
     }
 

@@ -83,7 +83,11 @@ fn a_restore_without_the_key_asks_for_the_passwords() {
         std::fs::read_to_string(dir.join("asks/secret.keys")).unwrap(),
         key
     );
+    // The old key must not take the place of the new one.
+    std::fs::write(dir.join("asks/secret.keys"), &key).unwrap();
+    sql(&node, "SHOW JOBS");
     node.kill();
+    await_running(&Node::start(&dir.join("asks")));
 
     std::fs::write(dir.join("has_key/secret.keys"), key).unwrap();
     await_running(&Node::start(&dir.join("has_key")));

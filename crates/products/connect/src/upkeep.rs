@@ -17,7 +17,7 @@ use crate::topics::secrets::has_secrets;
 use crate::topics::{Entry, Names, SecretForm, Topics};
 use crate::update::plan;
 
-pub(crate) const MISSING_KEY: &str = "its passwords are encrypted with a key that this cluster lacks; send its configuration again with the passwords, or copy secret.keys from the original data directory into a node's, and restart the nodes";
+pub(crate) const MISSING_KEY: &str = "its passwords are encrypted with a key that this cluster lacks; send its configuration again with the passwords, or append the original secret.keys to that file in a node's data directory, and restart the nodes";
 
 pub(crate) async fn run(service: &Service) -> Infallible {
     loop {

@@ -18,6 +18,7 @@ mod lakes;
 mod lookup;
 mod outgrown;
 mod output;
+mod passwords;
 mod propose;
 mod read;
 mod reconcile;
@@ -214,6 +215,14 @@ impl Session {
             self.checked.clear();
             if let Some(outcome) = Box::pin(self.apply_modifiers(&parsed)).await? {
                 return Ok(outcome);
+            }
+            if let Statement::Replace { create, .. } = &parsed.statement
+                && let Statement::CreateSink { name, .. } = &create.statement
+            {
+                match Box::pin(self.replace_passwords(name, &create.text)).await? {
+                    Some(outcome) => return Ok(outcome),
+                    None => parsed = (**create).clone(),
+                }
             }
             let for_connector = self.run_for_connector(&parsed.statement, &parsed.text);
             if let Some(outcome) = Box::pin(for_connector).await? {

@@ -9,7 +9,6 @@
 mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use mainstem_plugin::SourceOffset;
 use serde::{Deserialize, Serialize};
@@ -224,13 +223,11 @@ impl CapturedTables {
         }
     }
 
-    /// Notes that these topics have records that lack a large value.
-    pub fn note_incomplete(&mut self, topics: &BTreeSet<Arc<str>>) {
-        for topic in topics {
-            if let Some(entry) = self.entries.get_mut(&**topic) {
-                entry.flag(Drift::Incomplete, true);
-                self.is_changed = true;
-            }
+    /// Notes that an event lacks a large value.
+    pub fn note_incomplete(&mut self, topic: &str) {
+        if let Some(entry) = self.entries.get_mut(topic) {
+            entry.flag(Drift::Incomplete, true);
+            self.is_changed = true;
         }
     }
 
@@ -509,8 +506,13 @@ impl Entry {
         if sighting.part.is_some_and(|oid| !parts.contains_key(&oid)) {
             return Some(Drift::Detached);
         }
-        let mut names = sighting.columns.iter();
-        (!names.all(|name| columns.contains_key(name))).then_some(Drift::Columns)
+        // Columns that have swapped their names are out of order.
+        let numbers = sighting
+            .columns
+            .iter()
+            .map(|name| Some(columns.get(name)?.number));
+        let is_known = numbers.clone().all(|it| it.is_some()) && numbers.is_sorted();
+        (!is_known).then_some(Drift::Columns)
     }
 }
 

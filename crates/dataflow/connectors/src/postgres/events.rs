@@ -72,24 +72,16 @@ impl<'a> Events<'a> {
                 self.delete(table, at, old, Some(deleted))?;
                 let first = self.records.len();
                 self.create(table, at, new, Some(created))?;
-                let unsent = Unsent {
-                    old_key: Some(table.key(old)?),
-                    lacks_before: false,
-                    unchanged: table.unchanged(new),
-                };
-                self.mark(first, unsent);
+                let old_key = Some(table.key(old)?);
+                self.mark((table, first), old_key, false, table.unchanged(new));
                 Ok(())
             }
             Change::Update { old, new } => {
                 let value = self.envelope(table, at, 'u', old.as_deref(), Some(new))?;
                 let first = self.records.len();
                 self.push(table, new, value, None)?;
-                let unsent = Unsent {
-                    old_key: None,
-                    lacks_before: old.as_ref().is_none_or(|it| table.may_be_partial(it)),
-                    unchanged: table.unchanged(new),
-                };
-                self.mark(first, unsent);
+                let lacks_before = old.as_ref().is_none_or(|it| table.may_be_partial(it));
+                self.mark((table, first), None, lacks_before, table.unchanged(new));
                 Ok(())
             }
         }
@@ -141,22 +133,28 @@ impl<'a> Events<'a> {
         let value = self.envelope(table, at, 'd', Some(row), None)?;
         let first = self.records.len();
         self.push(table, row, value, header)?;
-        let unsent = Unsent {
-            old_key: None,
-            lacks_before: table.may_be_partial(row),
-            unchanged: Vec::new(),
-        };
-        self.mark(first, unsent);
+        self.mark((table, first), None, table.may_be_partial(row), Vec::new());
         Ok(())
     }
 
     /// Only the topics of a source of SQL keep the last version of each row.
-    fn mark(&mut self, index: usize, unsent: Unsent) {
+    fn mark(
+        &mut self,
+        (table, index): (&Table, usize),
+        old_key: Option<Datum>,
+        lacks_before: bool,
+        unchanged: Vec<usize>,
+    ) {
         if self.settings.tables_topic.is_some()
-            && (unsent.lacks_before || !unsent.unchanged.is_empty())
+            && (lacks_before || !unchanged.is_empty())
             && let Some(record) = self.records.get_mut(index)
         {
-            record.unsent = Some(Box::new(unsent));
+            record.unsent = Some(Box::new(Unsent {
+                old_key,
+                lacks_before,
+                unchanged,
+                is_repairable: table.is_in_snapshot && self.settings.heals(),
+            }));
         }
     }
 

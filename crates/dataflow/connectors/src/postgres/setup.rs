@@ -178,31 +178,40 @@ pub async fn delete(context: Context, offsets: Vec<SourceOffset>) -> Result<(), 
             .row("SELECT system_identifier FROM pg_control_system()")
             .await?;
         if stored.server.is_none_or(|it| it.system != system) {
-            return Ok(false);
+            return Ok(Some(left("is on another server")));
         }
         drop_closed_slot(&mut session, &settings).await?;
-        // PostgreSQL doesn't know which publications the reader of another slot uses.
-        let [others] = session
-            .row("SELECT count(*) FROM pg_replication_slots WHERE database = current_database()")
-            .await?;
-        let found = publication::oid(&mut session, &settings)
-            .await?
-            .map(u64::from);
-        if others == "0" && found.is_some() && found == stored.created.publication {
-            session
-                .execute(&format!(
-                    "DROP PUBLICATION {}",
-                    identifier(&settings.publication)
-                ))
-                .await?;
-        }
-        Ok::<_, CaptureError>(true)
+        drop_publication(&mut session, &settings, stored.created.publication).await
     };
     match dropped.await {
-        Ok(true) => Ok(()),
-        Ok(false) => Err(left("is on another server")),
+        Ok(rest) => rest.map_or(Ok(()), Err),
         Err(error) => Err(left(&format!("may be left ({error})"))),
     }
+}
+
+/// Drops the publication if it has the oid `created`. Returns a warning if another connector may use it.
+async fn drop_publication(
+    session: &mut Session,
+    settings: &Settings,
+    created: Option<u64>,
+) -> Result<Option<Error>> {
+    if created.is_none() || publication::oid(session, settings).await?.map(u64::from) != created {
+        return Ok(None);
+    }
+    // PostgreSQL doesn't know which publication the reader of a slot uses, but one with the slot's name is surely that.
+    let sql = format!(
+        "SELECT min(slot_name::text) FROM pg_replication_slots WHERE database = current_database() AND plugin = 'pgoutput'
+         AND slot_name NOT IN (SELECT pubname FROM pg_publication WHERE pubname <> {})",
+        literal(&settings.publication)
+    );
+    let [other] = session.row(&sql).await?;
+    let statement = format!("DROP PUBLICATION {}", identifier(&settings.publication));
+    if other.is_empty() {
+        return session.execute(&statement).await.map(|()| None);
+    }
+    Ok(Some(Error::fatal(format!(
+        "the publication stays, because the reader of the slot {other} may use it. If it doesn't, run: {statement}"
+    ))))
 }
 
 async fn drop_closed_slot(session: &mut Session, settings: &Settings) -> Result<()> {

@@ -7,8 +7,7 @@
 //! | | open | streaming |
 //! | | | the copy has just ended, new tables were just found, or `initial_only` is done |
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -124,10 +123,15 @@ impl Capture {
             self.upkeep.make_due();
         }
         let (is_streaming, session) = (self.reader.is_streaming(), &mut self.reader.queries);
-        (self
+        let upkeep = self
             .upkeep
-            .run_if_due(session, &self.settings, is_streaming))
-        .await
+            .run_if_due(session, &self.settings, is_streaming);
+        upkeep.await?;
+        // Readers must learn at once that a table was swapped or rewritten.
+        if self.upkeep.take_news() && self.settings.tables_topic.is_some() {
+            self.monitor.make_due();
+        }
+        Ok(())
     }
 
     async fn next_batch(&mut self) -> Result<Batch, Error> {
@@ -356,8 +360,8 @@ impl Source for Capture {
         &self.drifted
     }
 
-    fn note_incomplete(&mut self, topics: &BTreeSet<Arc<str>>) -> Vec<SourceOffset> {
-        self.reader.captured_tables.note_incomplete(topics);
+    fn note_incomplete(&mut self, topic: &str) -> Vec<SourceOffset> {
+        self.reader.captured_tables.note_incomplete(topic);
         self.take_offsets()
     }
 

@@ -18,6 +18,7 @@ pub struct Upkeep {
     next_check: Option<Instant>,
     /// The [`STAMP`] of the last round. Empty if the next check must begin another.
     stamp: String,
+    has_news: bool,
     /// Set while exclusive locks are put off.
     paused_until: Option<Instant>,
     /// The next round begins after this table, so that a busy one doesn't hold back the others.
@@ -27,6 +28,11 @@ pub struct Upkeep {
 impl Upkeep {
     pub fn make_due(&mut self) {
         self.next_check = None;
+    }
+
+    /// True once after the tables of the database have changed.
+    pub fn take_news(&mut self) -> bool {
+        std::mem::take(&mut self.has_news)
     }
 
     /// Our own snapshot would refuse every exclusive lock, so they wait until `is_streaming`.
@@ -44,6 +50,7 @@ impl Upkeep {
         let [stamp] = session.row(STAMP).await?;
         let resumes = is_streaming && self.paused_until.take_if(|at| *at <= began).is_some();
         if resumes || stamp != self.stamp {
+            self.has_news |= !self.stamp.is_empty() && stamp != self.stamp;
             self.stamp = stamp;
             self.round(session, settings, is_streaming).await?;
         }

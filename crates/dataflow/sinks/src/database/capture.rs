@@ -2,7 +2,7 @@
 //!
 //! The servers identify themselves, so the spelling of a URL doesn't matter.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use super::Driver;
 use super::dialect::DatabaseDialect;
 use super::scan::{text_literal, texts};
 use super::writers::split;
-use crate::{CapturedTable, SinkError, TableCopyJob};
+use crate::{SinkError, TableCopyJob};
 
 /// The tables in which sinks keep their positions. A source that captured one would get a change for each of its own commits.
 pub const POSITION_TABLES: [&str; 3] = [
@@ -71,7 +71,7 @@ pub(super) async fn check(
             {
                 return Ok(None);
             }
-            check_unpublished(driver, publication, tables).await?;
+            refuse(published(driver, publication, tables).await?.into_iter())?;
             Ok(Some(copy_comment(publication)))
         }
         (CapturedDatabase::Mysql { server, databases }, DatabaseDialect::Mysql) => {
@@ -97,38 +97,45 @@ pub(super) async fn check_job(
     job: &TableCopyJob,
     table: &str,
 ) -> Result<Option<String>, SinkError> {
-    let (schema, name) = split(driver.dialect(), table);
-    let is_meant = |it: &CapturedTable| {
-        it.name.eq_ignore_ascii_case(name)
-            && schema.is_none_or(|schema| it.schema.eq_ignore_ascii_case(schema))
-    };
-    // For each source: whether the table may be one that the rows come from.
-    let mut sources = BTreeMap::from_iter(job.topic.split_once('.').map(|it| (it.0, true)));
-    for it in &job.upstream {
-        match (&it.server, it.topic.split_once('.')) {
-            (Some(server), _) if is_meant(it) => {
-                let (server, databases) = (server.clone(), [it.schema.clone()].into());
-                check(
-                    driver,
-                    &CapturedDatabase::Mysql { server, databases },
-                    &[table.to_owned()],
-                )
-                .await?;
-            }
-            (None, Some((source, _))) => *sources.entry(source).or_default() |= is_meant(it),
-            _ => {}
+    let (name, tables) = (split(driver.dialect(), table).1, [table.to_owned()]);
+    for it in job
+        .upstream
+        .iter()
+        .filter(|it| it.name.eq_ignore_ascii_case(name))
+    {
+        if let Some(server) = it.server.clone() {
+            let databases = [it.schema.clone()].into();
+            check(
+                driver,
+                &CapturedDatabase::Mysql { server, databases },
+                &tables,
+            )
+            .await?;
         }
     }
+    let topics = job.upstream.iter().map(|it| &it.topic).chain([&job.topic]);
     let mut comment = None;
-    for (source, is_suspect) in sources {
+    for source in BTreeSet::from_iter(topics.filter_map(|it| source_of(it))) {
+        let is_avoided = |[schema, name]: &[String; 2]| {
+            let mut upstream = job.upstream.iter();
+            source_of(&job.topic) == Some(source)
+                || upstream.any(|it| it.schema == *schema && it.name == *name)
+        };
         for publication in publications(driver, source).await? {
-            if is_suspect {
-                check_unpublished(driver, &publication, &[table.to_owned()]).await?;
-            }
+            refuse(
+                published(driver, &publication, &tables)
+                    .await?
+                    .into_iter()
+                    .filter(is_avoided),
+            )?;
             comment = Some(copy_comment(&publication));
         }
     }
     Ok(comment)
+}
+
+fn source_of(topic: &str) -> Option<&str> {
+    Some(topic.split_once('.')?.0)
 }
 
 /// The source `shop` has a slot and a publication such as `mainstem_shop_7`. Neither a dump nor a base backup has the slot, so only the
@@ -154,26 +161,38 @@ async fn publications(driver: &mut dyn Driver, source: &str) -> Result<Vec<Strin
     Ok(found)
 }
 
-async fn check_unpublished(
+/// The schema and the name of each published table that a write to one of `tables` can change: through a view, or as a partition.
+async fn published(
     driver: &mut dyn Driver,
     publication: &str,
     tables: &[String],
-) -> Result<(), SinkError> {
+) -> Result<Vec<[String; 2]>, SinkError> {
     let dialect = driver.dialect();
+    let named = tables.iter().map(|table| {
+        let (schema, name) = split(dialect, table);
+        let [schema, name] = [schema.unwrap_or_default(), name].map(|it| text_literal(dialect, it));
+        format!(", ({schema}, {name})")
+    });
     let sql = format!(
-        "SELECT schemaname::text, tablename::text, pg_table_is_visible(c.oid)::int::text FROM pg_publication_tables
-         JOIN pg_namespace n ON nspname = schemaname JOIN pg_class c ON relnamespace = n.oid AND relname = tablename WHERE pubname = {}",
+        "WITH RECURSIVE named (of_schema, name) AS (VALUES ('', ''){}),
+         written (oid) AS (
+             SELECT c.oid FROM named JOIN pg_class c ON relname = name JOIN pg_namespace n ON n.oid = relnamespace
+             WHERE CASE of_schema WHEN '' THEN pg_table_is_visible(c.oid) ELSE nspname = of_schema END
+             UNION SELECT refobjid FROM written w JOIN pg_rewrite r ON ev_class = w.oid
+             JOIN pg_depend ON classid = 'pg_rewrite'::regclass AND objid = r.oid AND refclassid = 'pg_class'::regclass)
+         SELECT schemaname::text, tablename::text FROM pg_publication_tables
+         JOIN pg_namespace n ON nspname = schemaname JOIN pg_class c ON relnamespace = n.oid AND relname = tablename
+         WHERE pubname = {} AND c.oid IN (SELECT oid FROM written UNION SELECT relid FROM written, pg_partition_ancestors(oid))",
+        String::from_iter(named),
         text_literal(dialect, publication)
     );
-    for [schema, name, is_visible] in texts(driver, &sql).await? {
-        let is_meant = |table: &String| {
-            let (of, table) = split(dialect, table);
-            table == name && of.map_or(is_visible == "1", |of| of == schema)
-        };
-        if tables.iter().any(is_meant) {
-            let table = format!("{schema}.{name}");
-            return Err(SinkError::Captured { table });
-        }
-    }
-    Ok(())
+    texts(driver, &sql).await
+}
+
+fn refuse(mut captured: impl Iterator<Item = [String; 2]>) -> Result<(), SinkError> {
+    captured.next().map_or(Ok(()), |it| {
+        Err(SinkError::Captured {
+            table: it.join("."),
+        })
+    })
 }

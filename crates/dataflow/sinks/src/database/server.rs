@@ -52,6 +52,12 @@ impl PostgresServer {
         if !prefixes.iter().any(|prefix| url.starts_with(prefix)) {
             return Err(SinkError::NoUrl);
         }
+        // The driver ends the login at its first `@`, and would then print the rest of a password as the host.
+        let url = &url.replacen(
+            '@',
+            "%40",
+            split_query(url).0.matches('@').count().saturating_sub(1),
+        );
         if parameter(url, "sslrootcert").is_some() {
             return Err(SinkError::RootsInUrl);
         }
@@ -270,6 +276,15 @@ mod tests {
             };
             assert_eq!(found, wanted, "{url}");
         }
+    }
+
+    #[test]
+    fn a_password_may_have_an_at_sign() {
+        let server =
+            PostgresServer::from_url("postgres://u:a@b/c@db/shop?application_name=me@home", None)
+                .unwrap();
+        assert_eq!(server.database(), "postgres://db:5432/shop");
+        assert_eq!(server.config.get_password(), Some(&b"a@b/c"[..]));
     }
 
     #[test]

@@ -76,11 +76,6 @@ pub(super) fn replace(
     input.expect("REPLACE")?;
     let consent = consent(input);
     let start = input.place();
-    if input.is_next("SINK") {
-        return Err(SqlError::new("a SINK can't be replaced")
-            .hint("DROP it and CREATE it again")
-            .at(start));
-    }
     let (statement, rest) = (create(input, add)?, since(start, input));
     if input.modifiers.if_not_exists {
         return Err(SqlError::new("OR REPLACE and IF NOT EXISTS exclude each other").at(place));

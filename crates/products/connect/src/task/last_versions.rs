@@ -58,6 +58,12 @@ impl<'a> LastVersions<'a> {
         self.current.clear();
     }
 
+    /// False also for a topic that it doesn't read.
+    pub(super) fn has_whole_log(&self, topic: &str) -> bool {
+        let found = self.followed.get(topic);
+        found.is_some_and(|it| it.partitions.values().all(|range| range.start == 0))
+    }
+
     /// Reads the topics that these records need, up to their ends.
     pub(super) async fn catch_up(
         &mut self,

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use mainstem_convert::json::{DecimalFormat, write_plain};
 use mainstem_jobs::JobLog;
 use mainstem_jobs::limits::{COMMIT_PAUSE, STEP_TIME};
-use mainstem_plugin::{Datum, Record, Source};
+use mainstem_plugin::{Batch, Datum, DriftKind, Record, Source};
 use mainstem_problem::{Problem, ProblemKind};
 use mainstem_protocol::Str;
 
@@ -116,30 +116,7 @@ impl Running<'_> {
             for topic in self.source.take_new_topics() {
                 self.outbox.include(&self.stages.route(topic.into()));
             }
-            Box::pin(
-                self.last_versions
-                    .catch_up(log, &mut self.stages, &batch.records),
-            )
-            .await?;
-            let mut incomplete = BTreeSet::new();
-            for mut record in batch.records {
-                if !self
-                    .last_versions
-                    .complete(&mut self.stages, &self.outbox, &mut record)
-                    .await?
-                {
-                    incomplete.insert(record.topic.clone());
-                }
-                match round {
-                    Some(_) => step.waiting.push(record),
-                    None => step.written += self.transform_and_write(record).await?,
-                }
-            }
-            if !incomplete.is_empty() {
-                batch
-                    .offsets
-                    .extend(self.source.note_incomplete(&incomplete));
-            }
+            self.add(log, &mut batch, &mut step).await?;
             for moved in batch.offsets {
                 let entry = self.offsets.entry(&moved.partition, Some(moved.offset));
                 step.offsets.retain(|earlier| earlier.key != entry.key);
@@ -162,6 +139,54 @@ impl Running<'_> {
                 return Ok(step);
             }
         }
+    }
+
+    /// Completes the records of a batch, and adds them to the step.
+    async fn add(
+        &mut self,
+        log: &mut impl JobLog,
+        batch: &mut Batch,
+        step: &mut Step,
+    ) -> Result<(), TaskError> {
+        let (records, mut incomplete) = (std::mem::take(&mut batch.records), BTreeSet::new());
+        Box::pin(self.last_versions.catch_up(log, &mut self.stages, &records)).await?;
+        let waits = self.calls.round().is_some();
+        for mut record in records {
+            let is_repairable = record.unsent.as_ref().is_some_and(|it| it.is_repairable);
+            let (stages, outbox) = (&mut self.stages, &self.outbox);
+            if !self
+                .last_versions
+                .complete(stages, outbox, &mut record)
+                .await?
+            {
+                if incomplete.insert(record.topic.clone()) {
+                    batch
+                        .offsets
+                        .extend(self.source.note_incomplete(&record.topic));
+                }
+                // The row stays as it was until its repair, so that no reader gets a placeholder.
+                if is_repairable && self.will_repair(&record.topic) {
+                    continue;
+                }
+            }
+            match waits {
+                true => step.waiting.push(record),
+                false => step.written += self.transform_and_write(record).await?,
+            }
+        }
+        Ok(())
+    }
+
+    /// True if the source has reported the topic's missing values, and its key is still the same. A repair adds no rows to a topic
+    /// that has lost its oldest records.
+    fn will_repair(&self, topic: &str) -> bool {
+        let drifts = self.source.drifts().iter();
+        let kinds = drifts
+            .filter(|it| it.topic == topic)
+            .flat_map(|it| &it.kinds);
+        self.last_versions.has_whole_log(topic)
+            && kinds.clone().any(|it| *it == DriftKind::Columns)
+            && kinds.clone().all(|it| *it != DriftKind::Key)
     }
 
     /// Transforms and writes the records that wait for calls.

@@ -2,7 +2,9 @@
 //!
 //! The request has the client's keys in place of the names of properties. The node stores those that it lacks, and responds with all.
 
+use std::collections::BTreeMap;
 use std::io;
+use std::path::PathBuf;
 use std::sync::Mutex;
 
 use mainstem_access::Operation::Alter;
@@ -20,8 +22,8 @@ use crate::data_dir::log_dirs::LogDirs;
 use crate::guard::authorization::denial_message;
 use crate::handlers::context::RequestContext;
 
-/// Two merges at once would lose a key.
-static MERGING: Mutex<()> = Mutex::new(());
+/// The keys that each file has had, so that none is lost if an operator replaces the file. Two merges at once would lose one too.
+static SEEN: Mutex<BTreeMap<PathBuf, SecretKeys>> = Mutex::new(BTreeMap::new());
 
 pub(super) async fn exchange(
     cx: &RequestContext,
@@ -68,13 +70,16 @@ pub(super) async fn exchange(
 
 /// It reads the file each time, so a file that an operator has copied here counts at once.
 fn merge(log_dirs: &LogDirs, offered: &str) -> io::Result<SecretKeys> {
-    let _alone = mainstem_stdx::lock(&MERGING);
+    let mut seen = mainstem_stdx::lock(&SEEN);
     let (disk, path) = (&*log_dirs.disk, log_dirs.dir.join(SECRET_KEYS));
     let stored = read_small(disk, &path)?.unwrap_or_default();
     let mut keys =
         SecretKeys::parse(&String::from_utf8_lossy(&stored)).map_err(io::Error::other)?;
-    if keys.merge(&SecretKeys::parse(offered).map_err(io::Error::other)?) {
+    let known = seen.entry(path.clone()).or_default();
+    known.merge(&SecretKeys::parse(offered).map_err(io::Error::other)?);
+    if keys.merge(known) {
         write_small(disk, &path, keys.reveal().as_bytes())?;
     }
+    known.merge(&keys);
     Ok(keys)
 }

@@ -162,6 +162,7 @@ mod tests {
             old_key: None,
             lacks_before: true,
             unchanged: vec![0],
+            is_repairable: true,
         };
         let row = |values: &[Value]| Value::Struct(values.to_vec());
         for (fields, before, filled) in [

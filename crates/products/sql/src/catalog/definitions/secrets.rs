@@ -82,8 +82,8 @@ impl Definition {
 /// Why a job can't run without its passwords.
 pub(crate) fn missing_key(name: &str) -> SqlError {
     SqlError::new(format!(
-        "the passwords of {name} are encrypted with a key that this cluster lacks; give them again with CREATE OR REPLACE, or copy secret.keys \
-         from the original data directory into a node's, and RESTART {name}"
+        "the passwords of {name} are encrypted with a key that this cluster lacks; give them again with CREATE OR REPLACE, or append the \
+         original secret.keys to that file in a node's data directory, and RESTART {name}"
     ))
 }
 
