@@ -9,7 +9,6 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from harness import CACHE, DIR, MAINSTEM, ROOT, Server, check, free_port, wait
 from mcp import Client, MCPError, StdioServerParameters
-from servers import conda
 
 kafka, http, registry, connect = (f"127.0.0.1:{free_port()}" for _ in range(4))
 addresses = ["--listen", kafka, "--http", http, "--registry", registry, "--connect", connect]
@@ -127,10 +126,9 @@ def check_conformance():
     """Its other scenarios need the suite's own tools, or features that this server doesn't offer."""
     bridge = ThreadingHTTPServer(("127.0.0.1", 0), Bridge)
     threading.Thread(target=bridge.serve_forever, daemon=True).start()
-    env = os.environ | {"PATH": f"{conda(CACHE / 'node', 'nodejs=22')}:{os.environ['PATH']}"}
     for scenario in ["server-initialize", "ping", "tools-list"]:
         command = ["npx", "--yes", "@modelcontextprotocol/conformance@0.1.16", "server", "--url", f"http://127.0.0.1:{bridge.server_port}/mcp", "--scenario", scenario]
-        done = subprocess.run(command, cwd=DIR, env=env, capture_output=True, text=True, check=False)
+        done = subprocess.run(command, cwd=DIR, capture_output=True, text=True, check=False)
         check(f"conformance: {scenario}", (done.returncode == 0 and " 0 failed" in done.stdout) or done.stdout + done.stderr)
 
 

@@ -17,6 +17,7 @@ from typing import Any
 
 import replay
 from harness import CACHE, DIR, chosen
+from servers import conda
 from twins import (
     DATABASE,
     FOLDER,
@@ -51,7 +52,9 @@ def python(name: str) -> Path:
     pins = FOLDER / f"requirements/{name}.txt"
 
     def install(folder: Path) -> None:
-        subprocess.run([sys.executable, "-m", "venv", folder], check=True)
+        # Superset pins a NumPy that has no build for a newer Python.
+        program = conda(CACHE / "python-3.12", "python=3.12") / "python" if name == "superset" else sys.executable
+        subprocess.run([program, "-m", "venv", folder], check=True)
         subprocess.run([folder / "bin/python", "-m", "pip", "install", "--quiet", "--no-cache-dir", "--no-compile", "--no-deps", "-r", pins], check=True)
 
     return installed(name, pins, install) / "bin/python"

@@ -5,7 +5,6 @@ import { areNext, distinct, inOrder, pause, portions, report, restart, run, unti
 // A second attempt (see ../README.md) uses new names.
 const AGAIN = process.argv[3] ?? '';
 const [TOPIC, GROUP, COUNT, PARTITIONS] = [`interop-platformatic${AGAIN}`, `group-platformatic${AGAIN}`, 20_000, 4];
-// Codecs that this version of Node.js supports. zstd needs 22.15.
 const CODECS = Object.keys(compressionsAlgorithms).filter((name) => compressionsAlgorithms[name].available);
 const base = { bootstrapBrokers: [process.argv[2]], clientId: 'interop', retries: 12, retryDelay: 200, strict: true };
 

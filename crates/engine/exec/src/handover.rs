@@ -274,7 +274,7 @@ impl WriterClaim {
         mut counts: impl FnMut(&Record) -> bool,
     ) -> Result<()> {
         let (cluster, hasher) = (self.cluster.clone(), RandomState::new());
-        let mut parts = vec![0..=u64::MAX];
+        let mut parts = Vec::from([0..=u64::MAX]);
         while let Some(part) = parts.pop() {
             let is_in =
                 |record: &Record| counts(record) && part.contains(&hasher.hash_one(key_of(record)));

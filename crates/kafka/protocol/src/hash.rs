@@ -7,18 +7,14 @@ const MURMUR_M: u32 = 0x5bd1_e995;
 pub fn murmur2(data: &[u8]) -> u32 {
     let length = u32::try_from(data.len()).unwrap_or(u32::MAX);
     let mut hash = MURMUR_SEED ^ length;
-    let mut words = data.chunks_exact(4);
-    for word in &mut words {
-        let mut k = word
-            .iter()
-            .rev()
-            .fold(0u32, |value, byte| (value << 8) | u32::from(*byte));
+    let (words, tail) = data.as_chunks();
+    for word in words {
+        let mut k = u32::from_le_bytes(*word);
         k = k.wrapping_mul(MURMUR_M);
         k ^= k >> 24;
         k = k.wrapping_mul(MURMUR_M);
         hash = hash.wrapping_mul(MURMUR_M) ^ k;
     }
-    let tail = words.remainder();
     if !tail.is_empty() {
         hash ^= tail
             .iter()

@@ -105,7 +105,7 @@ pub(crate) fn reassignment(nodes: usize, schedule: &mut Schedule) -> QuorumInput
     let target = Vec::from_iter((0..REPLICAS).map(|_| ids.swap_remove(schedule.pick(ids.len()))));
     let partition = ReassignablePartition {
         partition_index: schedule.pick(PARTITIONS as usize) as i32,
-        replicas: Some(target).filter(|_| !schedule.happens(4)),
+        replicas: (!schedule.happens(4)).then_some(target),
     };
     let request = AlterPartitionReassignmentsRequest {
         topics: vec![ReassignableTopic {

@@ -470,7 +470,7 @@ impl Member {
         }
         // A deposed controller may not know the broker's epoch yet. Only a heartbeat decides that.
         let is_stale = response.error_code == ErrorCode::StaleBrokerEpoch.code();
-        Ok(Some(response.error_code).filter(|_| !is_stale))
+        Ok((!is_stale).then_some(response.error_code))
     }
 }
 

@@ -11,7 +11,7 @@ use super::place::Place;
 use crate::codegen::{KAFKA_VERSION, cache_dir};
 use crate::interop::{must, python};
 
-const VERSION: &str = "3.0.12";
+const VERSION: &str = "3.0.13";
 /// The folder with the tests.
 const FOLDER: &str = "test/integration/";
 /// Time limit for one test, in seconds.

@@ -50,7 +50,7 @@ fn run(case: &str) -> Result<String, BadRecord> {
     let (text, payload) = write(&format, &datum)?;
     let written = avro::Schema::parse(&text, &[]).unwrap();
     written.check_new().unwrap();
-    output.extend(text.bytes().chain([b'\n']));
+    output.extend(text.bytes().chain(*b"\n"));
     written.to_json(&payload, &mut output).unwrap();
     Ok(String::from_utf8(output).unwrap())
 }

@@ -52,7 +52,7 @@ pub struct Descriptors(u64);
 impl Descriptors {
     pub fn take(needs: DescriptorNeeds) -> Result<Self, NoDescriptors> {
         let (wanted, limit) = (needs.count(), limit());
-        match TAKEN.fetch_update(Relaxed, Relaxed, |taken| after(taken, wanted, limit)) {
+        match TAKEN.try_update(Relaxed, Relaxed, |taken| after(taken, wanted, limit)) {
             Ok(_) => Ok(Self(wanted)),
             Err(_) => Err(NoDescriptors { limit, wanted }),
         }

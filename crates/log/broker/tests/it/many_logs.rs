@@ -29,7 +29,7 @@ impl Hooks for Counter {
         let order = Ordering::Relaxed;
         let taken = self
             .shared_left
-            .fetch_update(order, order, |it| it.checked_sub(1));
+            .try_update(order, order, |it| it.checked_sub(1));
         taken.map(drop).map_err(|_| io::Error::other("it failed"))
     }
 }

@@ -114,7 +114,7 @@ impl Place {
         let (used, order) = (&self.owner.tails.used_bytes, Ordering::Relaxed);
         let changed =
             |used: u64| Some(used - self.bytes + bytes).filter(|it| *it <= self.options().bytes);
-        let fits = bytes == self.bytes || used.fetch_update(order, order, changed).is_ok();
+        let fits = bytes == self.bytes || used.try_update(order, order, changed).is_ok();
         if fits {
             self.bytes = bytes;
         }

@@ -71,7 +71,7 @@ pub(super) fn producers(sink: &mut Sink, path: &Path) -> io::Result<()> {
             &format!("the file should hold {count} entries, but its size differs"),
         )?;
     }
-    for entry in head.0.chunks_exact(PRODUCER_BYTES) {
+    for entry in head.0.as_chunks::<PRODUCER_BYTES>().0 {
         let mut entry = Fields(entry);
         let fields = [
             ("producer_id", json!(entry.i64())),
@@ -91,8 +91,8 @@ pub(super) fn producers(sink: &mut Sink, path: &Path) -> io::Result<()> {
 /// Shows the aborted transactions of a segment.
 pub(super) fn aborted(sink: &mut Sink, path: &Path) -> io::Result<()> {
     let bytes = read(path)?;
-    let entries = bytes.chunks_exact(ABORTED_BYTES);
-    let rest = entries.remainder().len();
+    let (entries, rest) = bytes.as_chunks::<ABORTED_BYTES>();
+    let rest = rest.len();
     for (at, entry) in (0u64..).step_by(ABORTED_BYTES).zip(entries) {
         let mut entry = Fields(entry);
         let version = entry.i16();

@@ -133,7 +133,8 @@ async fn execute(
     loop {
         let question = tokio::select! {
             result = runner.execute(global, &text) => result.unwrap_or_else(|failure| {
-                failure.report();
+                // The shell goes on, so it needs no exit code.
+                let _ = failure.report();
                 None
             }),
             _ = tokio::signal::ctrl_c() => {

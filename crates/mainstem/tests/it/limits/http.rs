@@ -116,7 +116,7 @@ pub(super) fn zstd(start: &[u8], length: usize) -> Vec<u8> {
     while left > 0 {
         let run = left.min(128 << 10);
         left -= run;
-        frame.extend(header(run, 2).into_iter().chain([b' ']));
+        frame.extend(header(run, 2).into_iter().chain(*b" "));
     }
     [frame, header(0, 1)].concat()
 }

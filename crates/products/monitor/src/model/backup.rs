@@ -42,7 +42,7 @@ impl Backup {
         ];
         known(
             "",
-            figures.map(|(metric, value)| (metric, Some(value).filter(|_| !status.is_drill))),
+            figures.map(|(metric, value)| (metric, (!status.is_drill).then_some(value))),
         )
     }
 }

@@ -354,7 +354,7 @@ fn case(rng: &mut SeededRng, format: Format, has_envelopes: bool) -> Case {
             offset,
             timestamp: 3_000_000_000_000,
             key: Some(key(rng, &fields[..1], schemas.get(2), inline[0].as_deref())),
-            value: Some(value).filter(|_| !rng.is_one_in(15)),
+            value: (!rng.is_one_in(15)).then_some(value),
             headers: Vec::from_iter(rng.is_one_in(4).then(|| ("ce_x".into(), Some("01".into())))),
         })
     };

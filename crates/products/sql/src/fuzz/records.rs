@@ -98,8 +98,8 @@ fn no_record_makes_the_decoder_panic() {
             partition: 0,
             offset: 0,
             timestamp: *pick(rng, &[0, -1, i64::MAX, i64::MIN]),
-            key: Some(damaged(rng, key)).filter(|_| !rng.is_one_in(8)),
-            value: Some(damaged(rng, value)).filter(|_| !rng.is_one_in(8)),
+            key: (!rng.is_one_in(8)).then(|| damaged(rng, key)),
+            value: (!rng.is_one_in(8)).then(|| damaged(rng, value)),
             headers: Vec::new(),
         };
         (sample, record)

@@ -138,7 +138,7 @@ impl<L: JobLog> Driver<'_, L> {
             // A commit point is only of use once all of its topics are read.
             let is_gated = self.gate.is_gated(name);
             let is_full = board.cache.bytes_of(name) >= limit
-                && !schedule.needs_epoch(Some(name).filter(|_| !is_gated), true);
+                && !schedule.needs_epoch((!is_gated).then_some(name), true);
             let is_paused =
                 |place: &TopicPartition| is_full || (!is_gated && schedule.is_held(place));
             paused.extend(topic.places().filter(is_paused));

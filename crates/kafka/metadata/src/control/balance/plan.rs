@@ -196,7 +196,7 @@ impl<'a> Plan<'a> {
 
     fn spread(&self, topic: Uuid, state: &PartitionState) -> Option<Vec<i32>> {
         let replicas =
-            Some(&state.replicas).filter(|_| !state.is_moving() && state.leader != NO_LEADER)?;
+            (!state.is_moving() && state.leader != NO_LEADER).then_some(&state.replicas)?;
         let moves = replicas.iter().enumerate().filter_map(|(at, from)| {
             let to = self.best(topic, replicas, at)?;
             let racks = self.neighbours(replicas, at, to) - self.neighbours(replicas, at, *from);

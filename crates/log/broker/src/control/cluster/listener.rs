@@ -43,7 +43,7 @@ pub(super) struct Front {
 
 pub(super) async fn accept(front: Arc<Front>, socket: TcpListener) {
     let strangers = Arc::new(UnauthenticatedConnections::default());
-    for connection in 0.. {
+    for connection in 0..=u64::MAX {
         let Ok((stream, peer)) = socket.accept().await else {
             // No descriptor is free.
             sleep(RETRY_MAX).await;

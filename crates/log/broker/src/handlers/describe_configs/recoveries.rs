@@ -37,7 +37,7 @@ pub(super) fn state(
         (recovery::RESTORES, Some(number(recovery::RESTORES))),
         (
             recovery::RECOVERED,
-            Some(number(recovery::RECOVERED)).filter(|_| !is_drill),
+            (!is_drill).then(|| number(recovery::RECOVERED)),
         ),
         (
             recovery::POINT_AGE,

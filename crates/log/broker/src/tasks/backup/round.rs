@@ -421,7 +421,7 @@ pub(super) fn leaders(
     node: &Node,
     image: &MetadataImage,
 ) -> impl Iterator<Item = (PartitionId, i32, i32)> {
-    let alone = Some(node.node_id).filter(|_| !node.deployment.is_member());
+    let alone = (!node.deployment.is_member()).then_some(node.node_id);
     image.topics().flat_map(move |topic| {
         let partitions = (0..).zip(&topic.partitions);
         partitions.map(move |(index, it)| {

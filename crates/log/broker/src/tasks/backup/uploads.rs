@@ -200,7 +200,7 @@ impl UploadSource for PartitionSource<'_> {
         Box::pin(async move {
             let _permit = uploads.remote_segments.clone().acquire_owned().await.ok();
             // A compacted log may have changed by the next round, and would start again.
-            let deadline = Some(uploads.deadline).filter(|_| !pinned.led.is_compacted());
+            let deadline = (!pinned.led.is_compacted()).then_some(uploads.deadline);
             if deadline.is_some_and(|it| it < Instant::now()) {
                 return Err(BucketError::log(BEHIND));
             }

@@ -193,7 +193,7 @@ fn can_be_spared(node: &Node, partition: &Partition) -> bool {
 
 /// Removes what was kept for an operator: old cuts, and the folders of logs that have been copied again.
 pub(super) async fn clean_up(node: Arc<Node>) {
-    for round in 0.. {
+    for round in (0..CLEANUPS_PER_EXPIRY).cycle() {
         let node = node.clone();
         let _ = spawn_blocking(move || {
             let image = node.metadata.load();
@@ -211,12 +211,7 @@ pub(super) async fn clean_up(node: Arc<Node>) {
             let needed = all.filter(|&(topic, _, state)| is_needed(topic, state));
             node.log_dirs
                 .clear_damaged(needed.map(|(topic, index, _)| (topic.as_str(), index)));
-            for partition in node
-                .partitions
-                .all()
-                .iter()
-                .filter(|_| round % CLEANUPS_PER_EXPIRY == 0)
-            {
+            for partition in node.partitions.all().iter().filter(|_| round == 0) {
                 partition.expire_cuts(&*node.log_dirs.disk, node.clock.expiry_ms());
             }
         })

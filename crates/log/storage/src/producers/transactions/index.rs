@@ -203,8 +203,10 @@ impl Entries {
     fn read(&self, range: Range<usize>) -> io::Result<Vec<AbortedTransaction>> {
         let position = to_u64(range.start * ENTRY_BYTES);
         let bytes = read_exact(&*self.file, position, range.len() * ENTRY_BYTES)?;
-        let entries = bytes.chunks_exact(ENTRY_BYTES);
-        let entries: Option<Vec<_>> = entries.map(AbortedTransaction::from_bytes).collect();
+        let entries = bytes.as_chunks::<ENTRY_BYTES>().0.iter();
+        let entries: Option<Vec<_>> = entries
+            .map(|it| AbortedTransaction::from_bytes(it))
+            .collect();
         let entries = entries.filter(|all| all.is_sorted_by(|a, b| a.last_offset < b.last_offset));
         entries.ok_or_else(|| {
             let what = "the index of aborted transactions is corrupt";

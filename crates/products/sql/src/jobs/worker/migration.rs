@@ -19,7 +19,7 @@ pub(super) async fn run(options: ClusterOptions, files: Files, topics: TopicWatc
     }
     loop {
         match demand_certificates(&options, &files).await {
-            Ok(0) => return std::future::pending().await,
+            Ok(0) => std::future::pending().await,
             Ok(_) => {}
             Err(error) => {
                 tracing::debug!(%error, "the certificates of databases can't be checked now");
