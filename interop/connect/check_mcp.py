@@ -7,7 +7,7 @@ import subprocess
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from harness import CACHE, DIR, MAINSTEM, ROOT, Server, check, free_port, wait
+from harness import DIR, MAINSTEM, ROOT, Server, check, free_port, wait
 from mcp import Client, MCPError, StdioServerParameters
 
 kafka, http, registry, connect = (f"127.0.0.1:{free_port()}" for _ in range(4))

@@ -274,7 +274,8 @@ impl WriterClaim {
         mut counts: impl FnMut(&Record) -> bool,
     ) -> Result<()> {
         let (cluster, hasher) = (self.cluster.clone(), RandomState::new());
-        let mut parts = Vec::from([0..=u64::MAX]);
+        #[allow(clippy::single_range_in_vec_init, reason = "it is a list of ranges")]
+        let mut parts = vec![0..=u64::MAX];
         while let Some(part) = parts.pop() {
             let is_in =
                 |record: &Record| counts(record) && part.contains(&hasher.hash_one(key_of(record)));

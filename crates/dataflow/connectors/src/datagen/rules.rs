@@ -224,10 +224,8 @@ fn text(rules: &Json, logical: Option<Logical>) -> Result {
         ["regex"] => pattern::read(string("regex")?)?,
         [_, second, ..] => return Err(RuleError::Unsupported(second.to_owned())),
         [] if logical == Some(Logical::Uuid) => pattern::read(UUID)?,
-        _ => Recipe::Repeat(
-            length(rules)?,
-            Recipe::Character(Vec::from(['a'..='z'])).into(),
-        ),
+        #[allow(clippy::single_range_in_vec_init, reason = "it is a list of ranges")]
+        _ => Recipe::Repeat(length(rules)?, Recipe::Character(vec!['a'..='z']).into()),
     };
     let parts = vec![
         Recipe::Literal(string("prefix")?.into()),

@@ -282,6 +282,28 @@ fn check_closed(shell: &Shell, name: &str, reason: &str) {
     assert_eq!(versions(shell), [1].into());
 }
 
+fn stored_definitions(shell: &Shell) -> String {
+    shell
+        .run("mainstem consume mainstem.definitions --until-end", "")
+        .out
+}
+
+fn check_password_is_gone(shell: &Shell) {
+    let topic = shell.run("mainstem topic describe mainstem.definitions", "");
+    assert!(
+        topic.err.contains("max.compaction.lag.ms=60000"),
+        "{topic:?}"
+    );
+    shell.run(
+        "mainstem topic alter mainstem.definitions --set max.compaction.lag.ms=100",
+        "",
+    );
+    until("the end of the password's records", || {
+        let now = stored_definitions(shell);
+        now.contains("CREATE SINK copy") && !now.contains("s3cret")
+    });
+}
+
 #[test]
 #[ignore = "slow: `cargo tests` runs all tests"]
 fn the_migration_waits_for_every_node_and_worker() {
@@ -331,8 +353,15 @@ fn the_migration_waits_for_every_node_and_worker() {
         });
         let third = start(&shell, 2);
         check_closed(&shell, "two", "an earlier release: veteran");
+        let sink = "CREATE SINK copy FROM two WITH (connector = 'postgres', url = 'postgres://app:s3cret@127.0.0.1:1/shop')";
+        let created = shell.run("mainstem sql", sink);
+        assert!(
+            stored_definitions(&shell).contains("s3cret"),
+            "release 0.5 must be able to read it: {created:?}"
+        );
         drop(done);
         until("the migration", || versions(&shell) == [2].into());
+        check_password_is_gone(&shell);
         drop(third);
     });
 }
