@@ -142,9 +142,20 @@ pub(crate) fn headers(config: &Config) -> Result<HeaderMap, InvalidOption> {
 
 fn header(text: &str) -> Option<(HeaderName, HeaderValue)> {
     let (name, value) = text.split_once(':')?;
-    let (name, mut value): (HeaderName, HeaderValue) =
-        (name.trim().parse().ok()?, value.trim().parse().ok()?);
+    let name: HeaderName = name.trim().parse().ok()?;
+    // As text, a value could have only ASCII.
+    let mut value = HeaderValue::from_bytes(value.trim().as_bytes()).ok()?;
     value.set_sensitive(true);
     let is_ours = name == CONTENT_LENGTH || name == TRANSFER_ENCODING || name == "idempotency-key";
     (!is_ours).then_some((name, value))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_header_may_have_utf8_but_no_line_break() {
+        let (_, value) = super::header("X-Shop: Zürich").unwrap();
+        assert_eq!(value.as_bytes(), "Zürich".as_bytes());
+        assert!(super::header("X-Shop: a\r\nb").is_none());
+    }
 }

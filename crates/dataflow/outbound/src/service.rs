@@ -267,7 +267,7 @@ impl HttpService {
             .request(request.method.clone(), request.url)
             .headers(self.headers.clone());
         for (name, value) in &request.headers {
-            builder = builder.header(*name, value);
+            builder = builder.header(*name, value.as_bytes());
         }
         if let Some(token) = token {
             builder = builder.bearer_auth(token);

@@ -126,7 +126,7 @@ impl Site {
             .extension(ConnectInfo(connection));
         let headers = lines.map(|line| line.split_once(": ").unwrap());
         let request = headers.fold(request, |request, (name, value)| {
-            request.header(name, value)
+            request.header(name, value.as_bytes())
         });
         let api_policy = ApiPolicy {
             is_public: |_, path| path == "/login",
