@@ -48,13 +48,16 @@ describe("loading a file", () => {
       await drop(page, [saveFile(site, "kept.csv", SALES)]);
       await cell(page, "north").waitFor();
       await button(page, "Load the file").click();
-      await page.getByText("The topic keeps records for 7 days.").waitFor();
+      await page.getByText("The topic keeps records with no time limit.").waitFor();
       assert.doesNotMatch(await page.getByRole("dialog").innerText(), /mainstem topic alter/);
       await button(page, "Set the retention").click();
-      await page.getByText(/retention.ms changes from \d+ to -1/).waitFor();
+      await button(page, "7 days").click();
+      await page.getByText(/retention.ms changes from -1 to \d+/).waitFor();
       await audit(page, "load-retention");
+      // A shorter retention can delete records, so it asks for the name.
+      await page.getByRole("dialog").getByRole("textbox").fill("kept");
       await button(page, "Set the retention").click();
-      await page.getByText("The topic keeps records with no time limit.").waitFor();
+      await page.getByText("The topic keeps records for 7 days.").waitFor();
 
       await button(page, "Set the retention").click();
       await button(page, "30 days").click();
