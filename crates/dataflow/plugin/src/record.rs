@@ -25,12 +25,12 @@ pub struct Record {
     pub value: Datum,
     pub headers: Vec<Header>,
     /// Set by a source whose topics have the last version of each row.
-    pub unsent: Option<Box<Unsent>>,
+    pub unsent: Option<Box<UnsentValues>>,
 }
 
 /// What the database has left out of a change event. The runtime takes it from the row's last version.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Unsent {
+pub struct UnsentValues {
     /// The key of the last version, if the change gives the row another.
     pub old_key: Option<Datum>,
     /// True if `before` is null, or has only the key.

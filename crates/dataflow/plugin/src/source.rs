@@ -102,7 +102,7 @@ pub trait Source {
         &[]
     }
 
-    /// Called before the commit, if an event has [unsent](crate::Unsent) values that no last version has. The offsets that it
+    /// Called before the commit, if an event has [unsent](crate::UnsentValues) values that no last version has. The offsets that it
     /// returns are part of that commit.
     fn note_incomplete(&mut self, _topic: &str) -> Vec<SourceOffset> {
         Vec::new()

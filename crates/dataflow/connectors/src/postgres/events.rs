@@ -1,6 +1,6 @@
 //! Turns rows and changes into the records of one batch.
 
-use mainstem_plugin::{Datum, Header, Record, Unsent, Value};
+use mainstem_plugin::{Datum, Header, Record, UnsentValues, Value};
 
 use super::captured_tables::Sighting;
 use super::error::Result;
@@ -149,7 +149,7 @@ impl<'a> Events<'a> {
             && (lacks_before || !unchanged.is_empty())
             && let Some(record) = self.records.get_mut(index)
         {
-            record.unsent = Some(Box::new(Unsent {
+            record.unsent = Some(Box::new(UnsentValues {
                 old_key,
                 lacks_before,
                 unchanged,

@@ -19,12 +19,12 @@ pub struct Position {
     pub copied: Option<Copied>,
     /// `None` in an offset that Debezium or a user wrote.
     pub server: Option<ServerId>,
-    pub created: Created,
+    pub created: CreatedObjects,
 }
 
 /// What the connector has created in the database, and removes when it is deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Created {
+pub struct CreatedObjects {
     pub slot: Option<String>,
     /// Its oid.
     pub publication: Option<u64>,
@@ -191,7 +191,7 @@ impl Position {
                 system: system.to_owned(),
                 timeline,
             }),
-            created: Created {
+            created: CreatedObjects {
                 slot: text("created_slot").map(str::to_owned),
                 publication: number("created_publication"),
             },

@@ -4,7 +4,7 @@
 //! a number never returns with another scale or unit.
 
 use mainstem_convert::json::{DecimalFormat, read_typed, write_plain};
-use mainstem_plugin::{Datum, Field, Schema, Unsent, Value};
+use mainstem_plugin::{Datum, Field, Schema, UnsentValues, Value};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// The places of the rows in Debezium's envelope.
@@ -46,7 +46,7 @@ pub(super) fn encode(event: &Datum, out: &mut Vec<u8>) -> bool {
 }
 
 /// Returns false if `after` still lacks a value. `before` stays as it is, unless the last version has all that it requires.
-pub(super) fn fill(event: &mut Datum, unsent: &Unsent, last: &[u8]) -> bool {
+pub(super) fn fill(event: &mut Datum, unsent: &UnsentValues, last: &[u8]) -> bool {
     let (Some(schema), Value::Struct(envelope)) = (&event.schema, &mut event.value) else {
         return false;
     };
@@ -158,7 +158,7 @@ mod tests {
             ]),
             &mut last
         ));
-        let unsent = Unsent {
+        let unsent = UnsentValues {
             old_key: None,
             lacks_before: true,
             unchanged: vec![0],
