@@ -6,7 +6,9 @@ use std::ops::Range;
 use bytes::Bytes;
 use mainstem_protocol::batch::{BatchError, BatchHeader, Records, batches, records};
 use mainstem_storage::limits::{UNPACK_BYTES_MAX, UNPACK_BYTES_MIN, UNPACK_FACTOR};
-use mainstem_storage::{AbortedTransaction, KeepSearching, LogSlice, TimestampedOffset};
+use mainstem_storage::{
+    AbortedTransaction, KeepSearching, LogSlice, TimestampedOffset, batch_max_timestamp,
+};
 
 use crate::error::BucketError;
 use crate::key_prefix::KeyPrefix;
@@ -178,7 +180,7 @@ impl ChunkBatches {
     pub fn max_timestamp(&self, offsets: Range<i64>) -> i64 {
         let found = batches(&self.read(offsets, usize::MAX, false).bytes).flatten();
         found
-            .map(|(header, _)| header.max_timestamp)
+            .map(|(header, batch)| batch_max_timestamp(&header, &batch))
             .max()
             .unwrap_or(-1)
     }
@@ -192,7 +194,7 @@ impl ChunkBatches {
     ) -> Result<Option<TimestampedOffset>, BatchError> {
         for found in batches(&self.read(offsets.clone(), usize::MAX, false).bytes) {
             let (header, batch) = found?;
-            if header.max_timestamp < timestamp || !goes_on() {
+            if !goes_on() || batch_max_timestamp(&header, &batch) < timestamp {
                 continue;
             }
             let limit = batch

@@ -24,6 +24,9 @@ pub struct PartitionHead {
     /// The key of an object that a read has found corrupt. Every sweep reads it again, as long as the list leads to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub corrupt: Option<String>,
+    /// The list has the true highest timestamps below this offset. See [`crate::repair_times`].
+    #[serde(default)]
+    pub(crate) timed_end: i64,
     pub(crate) oldest: Option<Oldest>,
 }
 
@@ -73,6 +76,11 @@ impl PartitionHead {
         key.starts_with(&key_prefix.folder) || (self.is_packed() && key.starts_with("packs/"))
     }
 
+    /// True if a search by time may miss records that only the bucket has.
+    pub fn needs_time_repair(&self) -> bool {
+        self.is_tiered && self.timed_end.max(self.start) < self.end
+    }
+
     pub(crate) fn is_packed(&self) -> bool {
         self.list.as_ref().is_some_and(|it| it.pack().is_some())
     }
@@ -93,6 +101,8 @@ impl Oldest {
         let extent = remote_segment.extent();
         let newest_ms = match extent.max_timestamp {
             ..0 => remote_segment.begun_ms,
+            // Before the repair of its timestamps, the upload may have counted. A repair must not make records expire.
+            timestamp if remote_segment.lacks_times => timestamp.max(remote_segment.begun_ms),
             timestamp => timestamp,
         };
         Self {

@@ -154,6 +154,14 @@ impl Writer {
         }
     }
 
+    /// For a round in which an upload may have written already. No upload has so many objects, so the names differ.
+    pub(crate) fn after_upload(key_prefix: KeyPrefix, stamp: BackupEpoch) -> Self {
+        Self {
+            serial: AtomicU64::new(1 << 32),
+            ..Self::new(key_prefix, stamp)
+        }
+    }
+
     /// Like [`Self::put`], for an object that the next round will probably replace.
     pub(crate) async fn put_small(
         &self,

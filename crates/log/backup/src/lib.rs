@@ -27,6 +27,7 @@ mod remote_segment;
 pub mod restore;
 mod store;
 mod sweep;
+mod time_repair;
 mod upload;
 
 pub use chunk::{ChunkBatches, Located};
@@ -40,4 +41,5 @@ pub use point::{PointName, RestorePoint};
 pub use remote_segment::{ChunkSummary, RemoteSegment};
 pub use store::{BackupStore, Listing, StoreFuture};
 pub use sweep::{SweepResult, VerifyDepth, sweep};
+pub use time_repair::repair_times;
 pub use upload::{Read, RetentionPolicy, Upload, UploadCut, UploadSource};

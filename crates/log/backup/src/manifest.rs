@@ -70,6 +70,7 @@ impl Manifest {
             begun_ms,
             chunks: scan.chunks,
             aborted,
+            lacks_times: scan.lacks_times,
         });
         self.may_grow = true;
         for (step, producer, offset) in scan.steps {
@@ -199,7 +200,7 @@ impl Manifest {
     }
 }
 
-async fn put_page(
+pub(crate) async fn put_page(
     writer: &Writer,
     remote_segments: Vec<RemoteSegment>,
 ) -> Result<(ChunkSummary, ObjectRef), BucketError> {

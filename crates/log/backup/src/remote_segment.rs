@@ -5,6 +5,7 @@ use mainstem_protocol::batch::{
     BatchError, BatchHeader, ControlKind, batches, control_kind, records,
 };
 use mainstem_storage::limits::MARKER_BYTES_MAX;
+use mainstem_storage::{batch_max_timestamp, lacks_max_timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::key_prefix::ObjectRef;
@@ -30,6 +31,9 @@ pub struct RemoteSegment {
     pub(crate) chunks: Vec<(ChunkSummary, u32)>,
     /// The producer, first offset and marker of the aborted transactions that span chunks. A chunk itself shows the others.
     pub(crate) aborted: Vec<(i64, i64, i64)>,
+    /// True if a batch has its highest timestamp only in its records.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) lacks_times: bool,
 }
 
 /// What a batch does to its producer's transaction.
@@ -49,6 +53,7 @@ pub(crate) struct Scan {
     pub(crate) steps: Vec<(Step, i64, i64)>,
     /// True if compaction has removed records.
     pub(crate) has_gaps: bool,
+    pub(crate) lacks_times: bool,
 }
 
 impl ChunkSummary {
@@ -108,10 +113,11 @@ impl Scan {
                 scan.steps
                     .extend(step.map(|it| (it, header.producer_id, header.base_offset)));
             }
+            scan.lacks_times |= lacks_max_timestamp(&header);
             let own = ChunkSummary {
                 end: header.next_offset(),
                 bytes: batch.len() as u64,
-                max_timestamp: header.max_timestamp.max(-1),
+                max_timestamp: batch_max_timestamp(&header, &batch).max(-1),
             };
             match extents.last_mut() {
                 Some(last) if last.bytes + own.bytes <= CHUNK_BYTES as u64 => {

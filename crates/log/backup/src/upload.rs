@@ -181,6 +181,7 @@ impl Upload<'_> {
         if must_rewind {
             list.rewind(&self.key_prefix, local_start).await?;
             (head.end, head.oldest) = (local_start, None);
+            head.timed_end = head.timed_end.min(local_start);
         }
         Ok(list)
     }
@@ -188,6 +189,7 @@ impl Upload<'_> {
     fn start_anew(&self, head: &mut PartitionHead) -> Manifest {
         head.start = head.start.max(self.cut.offsets.start);
         (head.end, head.oldest) = (head.start.min(self.cut.offsets.end), None);
+        head.timed_end = head.end;
         let mut list = Manifest::default();
         list.written_ms = self.now_ms;
         list
@@ -224,7 +226,11 @@ impl Upload<'_> {
             match sent {
                 Sent::Segment(_, scan, _) if scan.has_gaps && is_stale => return Ok(false),
                 Sent::Segment(object, scan, has_grown) => {
+                    let is_timed = head.timed_end.max(head.start) >= head.end;
                     head.end = scan.chunks.last().map_or(head.end, |it| it.0.end);
+                    if is_timed {
+                        head.timed_end = head.end;
+                    }
                     list.add(object, scan, has_grown, self.now_ms);
                 }
                 Sent::DeletedBelow(offset) => {

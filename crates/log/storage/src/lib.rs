@@ -26,6 +26,7 @@ mod segment;
 mod tail;
 mod write;
 
+pub use batch::timestamps::{batch_max_timestamp, lacks_max_timestamp};
 pub use batch::validate::{
     InvalidBatch, Origin, ValidBatch, is_validation_costly, validate_fetched, validate_internal,
     validate_produced, validate_within,

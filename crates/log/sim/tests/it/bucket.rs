@@ -257,6 +257,7 @@ impl World {
             complete_ms: self.complete_ms,
         };
         let is_complete = finish(upload.run(&mut head)).is_ok();
+        assert!(!head.needs_time_repair(), "new uploads aren't read again");
         if steps > 0 {
             self.commit(head_store::advance(
                 &self.image,

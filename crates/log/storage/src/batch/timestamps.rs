@@ -8,7 +8,7 @@ use mainstem_protocol::batch::{BatchHeader, TimestampType, records};
 use crate::batch::validate::unpack_limit;
 
 /// True if the header's highest timestamp can't be right, so that only the records have it.
-pub(crate) fn lacks_max_timestamp(header: &BatchHeader) -> bool {
+pub fn lacks_max_timestamp(header: &BatchHeader) -> bool {
     header.max_timestamp < header.base_timestamp
         && header.record_count > 0
         && header.delete_horizon_ms().is_none()
@@ -20,11 +20,18 @@ pub(crate) fn max_timestamp(
     header: &BatchHeader,
     batch: impl FnOnce() -> io::Result<Bytes>,
 ) -> io::Result<i64> {
-    if !lacks_max_timestamp(header) {
-        return Ok(header.max_timestamp);
+    match lacks_max_timestamp(header) {
+        true => Ok(batch_max_timestamp(header, &batch()?)),
+        false => Ok(header.max_timestamp),
     }
-    let batch = batch()?;
-    let unpacked = records(header, &batch, unpack_limit(&batch));
+}
+
+/// [`max_timestamp`] of a batch that is in memory.
+pub fn batch_max_timestamp(header: &BatchHeader, batch: &Bytes) -> i64 {
+    if !lacks_max_timestamp(header) {
+        return header.max_timestamp;
+    }
+    let unpacked = records(header, batch, unpack_limit(batch));
     let all = unpacked.iter().flat_map(|it| it.iter().flatten());
-    Ok(all.fold(header.max_timestamp, |max, it| max.max(it.timestamp)))
+    all.fold(header.max_timestamp, |max, it| max.max(it.timestamp))
 }

@@ -33,3 +33,5 @@ pub(super) const UNPACKED_MAX: usize = 32;
 pub(super) const STANDBY_CUT_PAUSE: Duration = Duration::from_millis(250);
 /// How often the metadata gets the time of a standby's recovery point.
 pub(super) const STANDBY_NOTE_MS: i64 = 15_000;
+/// After the uploads of a round, a node repairs the timestamps of older releases for this long.
+pub(super) const TIME_REPAIR: Duration = Duration::from_secs(10);

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
 use mainstem_backup::{
     BackupEpoch, BucketError, KeyPrefix, ObjectRef, Packs, PartitionHead, Read, RetentionPolicy,
-    StoreFuture, Upload, UploadSource, head_store,
+    StoreFuture, Upload, UploadSource, head_store, repair_times,
 };
 use mainstem_metadata::{MetadataImage, backup as keys};
 use mainstem_stdx::lock;
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep_until};
 
-use super::limits::{FAILURES_MAX, REMOTE_SEGMENTS_MAX, UNPACKED_MAX, UPLOADS_MAX};
+use super::limits::{FAILURES_MAX, REMOTE_SEGMENTS_MAX, TIME_REPAIR, UNPACKED_MAX, UPLOADS_MAX};
 use crate::bucket::Bucket;
 use crate::deployment::peers::asks::Named;
 use crate::limits::HOLDS_WAIT;
@@ -122,10 +122,39 @@ pub(super) async fn upload_all(
             }
         }
     }
+    Box::pin(uploads.repair_times(&mut outcomes)).await;
     outcomes
 }
 
 impl Uploads {
+    /// One partition at a time, so that a single remote segment is in memory.
+    async fn repair_times(&self, outcomes: &mut [Outcome]) {
+        let deadline = self.deadline.min(Instant::now() + TIME_REPAIR);
+        let goes_on = || Instant::now() < deadline;
+        for it in outcomes.iter_mut().filter(|it| it.problem.is_none()) {
+            let id = it.partition.into();
+            let stored = || head_store::head(&self.image, id).map(|old| (old.start, old));
+            let Some((old_start, head)) = it.advance.clone().or_else(stored) else {
+                continue;
+            };
+            if !head.needs_time_repair() || !goes_on() {
+                continue;
+            }
+            let key_prefix = KeyPrefix::new(&self.bucket.store, &self.folder, id);
+            match repair_times((key_prefix, self.stamp), &head, &goes_on).await {
+                Ok(next) => {
+                    if !next.needs_time_repair() {
+                        tracing::info!(topic = %id.0, partition = id.1, "checked the time index in the bucket");
+                    }
+                    it.advance = Some((old_start, next));
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "can't check a time index in the bucket; the next round tries again");
+                }
+            }
+        }
+    }
+
     async fn first_held(&self, partition: &Partition) -> i64 {
         let request = async || {
             let Some(source) = &self.node.config.holds else {
