@@ -109,6 +109,8 @@ mod tests {
             ("database.password", "s3cr3t", true, true),
             ("dsn", "host=db password=s3cr3t", true, true),
             ("url", "redis://app:s3cr3t@db", true, true),
+            ("http.api.url", "https://a/hook/abc", true, false),
+            ("http.api.url", "https://a/${file:/b/c:d}/", false, false),
             ("token.url", "https://login", true, false),
             ("connection.sslkey", "s3cr3t", true, false),
             ("password", "${env:PASSWORD}", false, false),

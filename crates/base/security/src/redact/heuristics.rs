@@ -10,8 +10,6 @@ use crate::providers::substitute;
 
 /// Parts of the names of secret options, and of secret parameters inside a value.
 const SECRET_WORDS: &str = "passw pwd passphrase secret token credential jaas user.info authorization apikey api.key api_key private accountkey account.key connection.string external.id keystore.key keyfile";
-/// A longer segment in the path of an HTTP URL is taken for a token, as in Slack's webhooks.
-const SEGMENT_BYTES_MAX: usize = 19;
 const BLANK: char = '\0';
 
 /// The value of an option as people may see it. Collects what it hides. `is_declared` is true if the option is known to be secret.
@@ -85,7 +83,7 @@ fn is_placeholder(value: &str) -> bool {
     value.starts_with("${") && value.contains(':') && value.find('}') == Some(value.len() - 1)
 }
 
-/// Hides the login, the parameters and tokens in the path, and collects what it hides.
+/// Hides the login, the parameters and the path of an HTTP URL, and collects what it hides. Any path can be the token of a webhook.
 pub fn mask_urls(value: &str, secrets: &mut Secrets) -> String {
     let Some((scheme, rest)) = value.split_once("://") else {
         return value.to_owned();
@@ -117,19 +115,31 @@ pub fn mask_urls(value: &str, secrets: &mut Secrets) -> String {
         None => (String::new(), rest),
     };
     let (place, parameters) = place.split_at(place.find(['?', ';']).unwrap_or(place.len()));
-    let mut segments: Vec<_> = place.split('/').collect();
-    for segment in segments
-        .iter_mut()
-        .skip(1)
-        .filter(|segment| scheme.starts_with("http") && segment.len() > SEGMENT_BYTES_MAX)
-    {
-        collect(std::mem::replace(segment, HIDDEN));
-    }
+    let place = match place.split_once('/') {
+        Some((host, path)) if scheme.starts_with("http") && !is_path_public(path) => {
+            // A short segment, such as `api`, is also a word of messages.
+            let segments = path.split('/');
+            segments
+                .filter(|it| it.len() >= DISTINCT_SECRET_BYTES)
+                .for_each(&mut collect);
+            secrets.add(&format!("{host}/{path}"), &format!("{host}/{HIDDEN}"));
+            format!("{host}/{HIDDEN}")
+        }
+        _ => place.to_owned(),
+    };
     let parameters = parameters
         .get(..1)
         .map(|mark| format!("{mark}{HIDDEN}"))
         .unwrap_or_default();
-    format!("{scheme}://{login}{}{parameters}", segments.join("/"))
+    format!("{scheme}://{login}{place}{parameters}")
+}
+
+/// True if it has nothing but slashes and placeholders.
+fn is_path_public(path: &str) -> bool {
+    star_all(path)
+        .chars()
+        .zip(path.chars())
+        .all(|(shown, own)| shown == own || own == '/')
 }
 
 /// Replaces each character by a star. Placeholders stay.
@@ -141,10 +151,12 @@ pub fn star_all(value: &str) -> String {
 pub fn star_url(url: &str) -> String {
     star_literals(url, |url| {
         let (place, parameters) = url.split_at(url.find(['?', ';']).unwrap_or(url.len()));
+        // A placeholder can stand for the scheme and the host.
+        let path = if place.contains("://") { 3 } else { 1 };
         let segment = |(index, text): (usize, &str)| match (index, text.rsplit_once('@')) {
+            _ if index >= path => stars(text),
             // A login without a password is a token.
             (2, Some((login, host))) if !login.contains(':') => format!("{}@{host}", stars(login)),
-            (3.., _) if text.replace(BLANK, "").len() > SEGMENT_BYTES_MAX => stars(text),
             _ => text.to_owned(),
         };
         let parameter = |text: &str| {

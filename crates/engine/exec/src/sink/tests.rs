@@ -179,16 +179,18 @@ fn the_tokens_of_an_http_sink_are_hidden() {
     for (given, wanted) in [
         (
             "url='https://a/b?api_key=abc&x'",
-            "url='https://a/b?api_key=***&*'",
+            "url='https://a/*?api_key=***&*'",
         ),
         (
             "url='https://tok@a/T0/01234567890123456789'",
-            "url='https://***@a/T0/********************'",
+            "url='https://***@a/**/********************'",
         ),
         (
             "url='https://a/${env:A}?k=${file:/b?c}'",
             "url='https://a/${env:A}?k=${file:/b?c}'",
         ),
+        ("url='https://a/hook/abc'", "url='https://a/****/***'"),
+        ("url='${env:A}/abc'", "url='${env:A}/***'"),
         ("url='${env:A}?k=ä'", "url='${env:A}?k=*'"),
         (
             "HEADERS = 'A: b''c|D:${env:E}'",

@@ -195,7 +195,13 @@ impl Planner<'_> {
             lines.map(|line| format!("{sign} {line}")).collect()
         };
         if old.text != new.text && !old.is_same(new) {
-            return [only('-', old, new), only('+', new, old)].concat();
+            let lines = [only('-', old, new), only('+', new, old)].concat();
+            return match hide_passwords(&old.text) == hide_passwords(&new.text) {
+                true => {
+                    vec!["because a hidden value changes, such as the path of a URL".to_owned()]
+                }
+                false => lines,
+            };
         }
         vec![match new.uses().find(|name| self.fresh.contains(name)) {
             Some(input) => format!("because {input} is created again"),

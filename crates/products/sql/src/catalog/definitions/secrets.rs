@@ -99,6 +99,7 @@ mod tests {
             "connector = 'postgres', url = 'postgres://app:s3cret@db/shop'",
             "connector = 'postgres-cdc', url = 'postgres://app@db/shop', database.password = 's3cret'",
             "connector = 'http', url = 'https://example.com/hook?token=s3cret'",
+            "connector = 'http', url = 'https://example.com/hook/s3cret'",
         ] {
             let mut plain = Definition::new(Details::Sink(SinkDetails::default()));
             plain.statement = format!("CREATE SINK s FROM t WITH ({options})");
