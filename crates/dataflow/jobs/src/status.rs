@@ -450,7 +450,7 @@ impl JobStatus {
         self.unmatched.store(rows, Ordering::Relaxed);
     }
 
-    pub(crate) fn set_skipped(&self, records: u64) {
+    pub fn set_skipped(&self, records: u64) {
         self.skipped.store(records, Ordering::Relaxed);
     }
 

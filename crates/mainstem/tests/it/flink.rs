@@ -197,6 +197,32 @@ fn catch_up(node: &Node, flink: &Mutex<Flink>, row: &str) {
 }
 
 #[test]
+fn an_overtaken_view_stops_until_the_loss_is_confirmed() {
+    let (dir, shared) = (tempfile::tempdir().unwrap(), Arc::<Mutex<Flink>>::default());
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let (url, flink) = (serve(shared.clone(), &runtime), || shared.lock().unwrap());
+    let node = start(dir.path(), &url);
+    let script = "CREATE SOURCE s (n INT); CREATE MATERIALIZED VIEW v WITH (engine = 'flink') AS SELECT n FROM s;
+        PAUSE v; INSERT INTO s VALUES (1); INSERT INTO s VALUES (2)";
+    assert_eq!(sql(&node, &[], script).code, Some(0));
+    let is_strict = || flink().options("properties.auto.offset.reset") == ["none"];
+    assert!(is_strict());
+    expire(&node, "s", 1);
+    sql(&node, &[], "RESUME v");
+    await_jobs(&node, "offsets 0 to 0 of s-0 were deleted");
+    check_error(&node, "RESTART v", "RESTART v CONFIRMED");
+    assert_eq!(flink().starts.len(), 1);
+
+    assert_eq!(sql(&node, &[], "RESTART v CONFIRMED").code, Some(0));
+    until("a job that may skip", || flink().starts.len() == 2);
+    assert!(!is_strict());
+    catch_up(&node, &shared, "|{\"n\":2}");
+    until("the next job", || flink().starts.len() == 3);
+    assert!(is_strict());
+    assert_eq!(flink().starts[2], "saved");
+}
+
+#[test]
 fn a_node_without_flink_keeps_the_old_view() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());

@@ -86,7 +86,36 @@ pub(super) fn compare(mainstem: &Mainstem, flink: &Flink, variables: &Variables)
         );
     }
     moved(mainstem, flink, &send)?;
+    overtaken(mainstem, flink)?;
     blocked(mainstem, flink)
+}
+
+/// A view stops at deleted input, also the second time, and skips it only after a confirmation.
+fn overtaken(mainstem: &Mainstem, flink: &Flink) -> Result<()> {
+    mainstem.run(&["topic", "create", "expiring", "--partitions", "2"])?;
+    sql(
+        mainstem,
+        &format!(
+            "CREATE SOURCE expiring (n BIGINT); INSERT INTO expiring VALUES (1);
+             CREATE MATERIALIZED VIEW total {ENGINE} AS SELECT sum(n) AS n FROM expiring"
+        ),
+    )?;
+    let total = || mainstem.sorted_rows("total");
+    for (before, after) in [("1", "11"), ("11", "21")] {
+        same("the rows before a gap", before, &total()?)?;
+        sql(mainstem, "PAUSE total; INSERT INTO expiring VALUES (1000)")?;
+        mainstem.run(&["topic", "trim", "expiring", "--all", "--yes"])?;
+        sql(mainstem, "INSERT INTO expiring VALUES (10)")?;
+        // The statement fails too if the worker is quick.
+        let _ = sql(mainstem, "RESUME total");
+        wait("the view stops", DRAIN, || {
+            Ok(sql(mainstem, "SHOW JOBS")?.contains("RESTART total CONFIRMED"))
+        })?;
+        ensure!(flink.active_jobs()?.is_empty(), "a job runs over the gap");
+        sql(mainstem, "RESTART total CONFIRMED")?;
+        same("the rows after a gap", after, &total()?)?;
+    }
+    sql(mainstem, "DROP MATERIALIZED VIEW total").map(drop)
 }
 
 /// A view moves to Flink and back. It has the rows of a twin after each step, also after a refusal.

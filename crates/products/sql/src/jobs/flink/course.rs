@@ -2,6 +2,9 @@
 //!
 //! Invariants: a job's id is stored before the job is submitted. A new id is chosen only after Flink has reported the end of the last job, and the
 //! new job starts from that job's last checkpoint.
+//!
+//! A job is strict: it fails at input that was deleted. Nothing can move the offsets in a checkpoint, so a job that must pass such a gap, after a
+//! user's confirmation or because only markers are missing, runs without that rule. A strict job replaces it once a checkpoint is past the gap.
 
 use mainstem_client::LogTable;
 use mainstem_client::stored::{FormatVersion, StoredValueError};
@@ -24,6 +27,28 @@ pub(crate) struct Course {
     pub(super) savepoints: String,
     /// True if a transaction may have expired between its checkpoint and its commit.
     pub(super) is_doubtful: bool,
+    /// True if the last job fails at deleted input.
+    #[serde(default)]
+    pub(super) is_strict: bool,
+    /// The deleted offsets at which the view has stopped, and those that it has passed after a confirmation.
+    #[serde(default)]
+    pub(super) unread: u64,
+    #[serde(default)]
+    pub(super) skipped: u64,
+}
+
+/// Whether the inputs still have what follows the last checkpoint. The later variants are worse.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum InputGap {
+    #[default]
+    None,
+    /// Offsets are deleted, but they had no records, or a user has confirmed their loss.
+    Accepted,
+    Unconfirmed {
+        offsets: u64,
+        /// Names those of one partition.
+        description: String,
+    },
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,7 +125,12 @@ impl Course {
     }
 
     /// `written` is the sum of the result's end offsets now.
-    pub(super) fn decide(&self, seen: &Seen, written: i64, should_run: bool) -> Action {
+    pub(super) fn decide(
+        &self,
+        seen: &Seen,
+        (written, gap): (i64, &InputGap),
+        should_run: bool,
+    ) -> Action {
         use Phase::{Accepted, Committed, Lost, Resting, Submitting};
         match (self.phase, seen) {
             (Resting, _) if should_run => Action::Submit,
@@ -116,6 +146,17 @@ impl Course {
             },
             (Submitting, _) => Action::Enter(Accepted),
             (Lost, _) | (Accepted, Seen::Running { last: Some(_) }) => Action::Enter(Committed),
+            // A savepoint could lie after skipped records.
+            _ if !self.is_strict && matches!(gap, InputGap::Unconfirmed { .. }) => Action::Cancel,
+            // A strict job that runs has read the records before their deletion.
+            (_, Seen::Changing { failure: Some(_) })
+                if self.is_strict && *gap != InputGap::None =>
+            {
+                Action::Cancel
+            }
+            (Committed, Seen::Running { .. }) if !self.is_strict && *gap == InputGap::None => {
+                Action::Stop
+            }
             _ if should_run => Action::Wait,
             (_, Seen::Running { .. }) => Action::Stop,
             (_, Seen::Changing { .. }) => Action::Cancel,

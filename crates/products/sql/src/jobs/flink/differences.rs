@@ -19,7 +19,6 @@ pub(super) enum Difference {
     Late,
     Clocks,
     Alignment,
-    Pauses,
     Changes,
     Copies,
     Sessions,
@@ -68,9 +67,6 @@ impl Difference {
             }
             Self::Alignment => {
                 "uneven inputs: no partition waits for the others, so a replay can make the state grow"
-            }
-            Self::Pauses => {
-                "pauses: records that expire while the view is paused are skipped without a warning"
             }
             Self::Changes => {
                 "changes: an update is a deletion and then a new row; a total over no rows has no row"

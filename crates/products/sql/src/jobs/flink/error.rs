@@ -45,6 +45,8 @@ pub(super) enum FlinkError {
         "its state is gone, because topic {topic} was deleted; cancel its job in Flink, drop the view, delete its topic and create it again"
     )]
     StateLost { topic: String },
+    #[error("{gap}")]
+    Overtaken { gap: String },
     #[error("{objection}")]
     Forbidden { objection: String },
 }

@@ -1,6 +1,7 @@
 //! Reports a view on Flink like any other: its counters, its dead letters, and the offsets of its consumer group.
 //!
 //! Flink commits the offsets of each input to a group of its own. It leaves out empty partitions, and stops before transaction markers.
+//! The view's own group has the slowest of them, moved past markers. A user confirms a loss by moving it to the log start.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,9 +11,10 @@ use mainstem_client::{
     ClientError, Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, StartOffset,
 };
 use mainstem_exec::topics::places;
-use mainstem_jobs::{Job, JobStatus, TopicPartition};
+use mainstem_jobs::{Job, JobStatus, PositionOverride, TopicPartition};
 use mainstem_protocol::dead_letter;
 
+use super::course::InputGap;
 use super::error::FlinkError;
 use super::script::Reader;
 use crate::jobs::view::View;
@@ -37,6 +39,16 @@ pub(super) struct Progress {
     /// The end of the result, and the timestamp of the oldest unread record, at the last report.
     written: Option<i64>,
     oldest: Option<i64>,
+}
+
+/// Where one input is in one partition.
+struct Reading {
+    place: TopicPartition,
+    log_start: i64,
+    /// The offset in Flink's last checkpoint.
+    checkpointed: i64,
+    /// The next offset that the view needs. It can be later.
+    next: i64,
 }
 
 impl Progress {
@@ -82,7 +94,17 @@ impl Progress {
         status: &JobStatus,
         has_committed: bool,
     ) -> Result<(), FlinkError> {
-        let mut positions = self.positions_in_flink().await?;
+        let (mut positions, mut overtaken) = (BTreeMap::new(), Vec::new());
+        // If two inputs read one topic, the slower one counts.
+        for reading in self.readings().await? {
+            overtaken.extend(
+                (reading.next < reading.log_start)
+                    .then(|| (reading.place.clone(), reading.log_start)),
+            );
+            let least = positions.entry(reading.place).or_insert(reading.next);
+            *least = reading.next.min(*least);
+        }
+        let overtaken = BTreeMap::from_iter(overtaken);
         let places: Vec<TopicPartition> = positions.keys().cloned().collect();
         let (mut lag, mut oldest) = (0, None::<i64>);
         for (place, end) in self
@@ -93,8 +115,9 @@ impl Progress {
             let Some(next) = positions.get_mut(&place).filter(|next| **next < end) else {
                 continue;
             };
-            let unread = self.cluster.unread(&place.0, place.1, *next..end).await?;
-            if unread.records == 0 {
+            let first = overtaken.get(&place).unwrap_or(next);
+            let unread = self.cluster.unread(&place.0, place.1, *first..end).await?;
+            if unread.records == 0 && !overtaken.contains_key(&place) {
                 *next = end;
             }
             lag += unread.records;
@@ -109,10 +132,12 @@ impl Progress {
                 .unwrap_or(0)
         };
         let before = self.positions.as_ref().map(total);
-        if self.positions.as_ref() != Some(&positions) {
-            self.cluster
-                .set_committed(&self.job.id(), &positions)
-                .await?;
+        // An offset that stays isn't stored again, or it could overwrite a user's confirmation.
+        let mut moved = positions.clone();
+        let published = self.cluster.committed(&self.job.id()).await?;
+        moved.retain(|place, next| published.get(place) < Some(next));
+        if !moved.is_empty() {
+            self.cluster.set_committed(&self.job.id(), &moved).await?;
         }
         let (end, read, now) = (
             self.result_end().await?,
@@ -135,9 +160,34 @@ impl Progress {
         Ok(())
     }
 
-    /// The next offset of each partition. If two inputs read one topic, the slower one counts.
-    async fn positions_in_flink(&self) -> Result<BTreeMap<TopicPartition, i64>, FlinkError> {
-        let mut positions = BTreeMap::new();
+    pub(super) async fn gap(&self) -> Result<InputGap, FlinkError> {
+        let (mut worst, mut unread) = (InputGap::None, BTreeMap::new());
+        for Reading {
+            place,
+            log_start,
+            checkpointed,
+            next,
+        } in self.readings().await?
+        {
+            let jump = PositionOverride::of(&place, &(log_start..i64::MAX), next, None);
+            if let Some(description) = jump.and_then(|it| it.unconfirmed_gap(&BTreeMap::new())) {
+                let most: &mut u64 = unread.entry(place).or_default();
+                *most = log_start.abs_diff(next).max(*most);
+                let offsets = unread.values().sum();
+                worst = InputGap::Unconfirmed {
+                    offsets,
+                    description,
+                };
+            } else if checkpointed < log_start {
+                worst = worst.max(InputGap::Accepted);
+            }
+        }
+        Ok(worst)
+    }
+
+    /// Gives Flink's groups the offsets that they lack, because a strict job starts there.
+    async fn readings(&self) -> Result<Vec<Reading>, FlinkError> {
+        let (published, mut all) = (self.cluster.committed(&self.job.id()).await?, Vec::new());
         for Reader { topic, group } in &self.inputs {
             let places = places(&self.cluster, topic).await?;
             if places.is_empty() {
@@ -145,20 +195,28 @@ impl Progress {
                     topic: topic.clone(),
                 });
             }
-            let committed = self.cluster.committed(group).await?;
-            for (place, start) in self.cluster.offsets(&places, OffsetSpec::Earliest).await? {
-                let known = self.positions.as_ref().and_then(|all| all.get(&place));
-                let next = committed
-                    .get(&place)
-                    .into_iter()
-                    .chain(known)
-                    .copied()
-                    .fold(start, i64::max);
-                let least = positions.entry(place).or_insert(next);
-                *least = next.min(*least);
+            let starts = self.cluster.offsets(&places, OffsetSpec::Earliest).await?;
+            let (committed, mut missing) = (self.cluster.committed(group).await?, BTreeMap::new());
+            for (place, log_start) in starts {
+                let known = published.get(&place).copied();
+                let checkpointed = committed.get(&place).copied().unwrap_or_else(|| {
+                    *missing
+                        .entry(place.clone())
+                        .or_insert(known.unwrap_or(log_start))
+                });
+                let next = checkpointed.max(known.unwrap_or(0));
+                all.push(Reading {
+                    place,
+                    log_start,
+                    checkpointed,
+                    next,
+                });
+            }
+            if !missing.is_empty() {
+                self.cluster.set_committed(group, &missing).await?;
             }
         }
-        Ok(positions)
+        Ok(all)
     }
 
     async fn count_letters(&mut self, status: &JobStatus) -> Result<(), ClientError> {

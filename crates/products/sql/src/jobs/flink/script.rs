@@ -138,7 +138,7 @@ impl Script {
         script.differences = printer.differences;
         script
             .differences
-            .extend([Difference::Delay, Difference::Records, Difference::Pauses]);
+            .extend([Difference::Delay, Difference::Records]);
         script
             .differences
             .extend(view.ttl.map(|_| Difference::Expiry));
@@ -164,6 +164,18 @@ impl Script {
         }
         let name = format!("mainstem.{}", next.name);
         self.settings.insert("pipeline.name".to_owned(), name);
+    }
+
+    /// Makes Flink fail at deleted records, instead of skipping them. Its connector 5.0 has that only for a start at the offsets of a group.
+    pub(super) fn forbid_gaps(&mut self) {
+        for table in &mut self.tables {
+            if table.options.contains_key("scan.startup.mode") {
+                table.options.extend(options(&[
+                    ("scan.startup.mode", "group-offsets"),
+                    ("properties.auto.offset.reset", "none"),
+                ]));
+            }
+        }
     }
 
     pub(super) fn needs_registry(&self) -> bool {

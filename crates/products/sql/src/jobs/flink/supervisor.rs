@@ -15,7 +15,7 @@ use mainstem_syntax::error::SqlError;
 use md5::{Digest, Md5};
 use serde::Serialize;
 
-use super::course::{Action, Checkpoint, Course, Phase, Seen, VERSION};
+use super::course::{Action, Checkpoint, Course, InputGap, Phase, Seen, VERSION};
 use super::error::FlinkError;
 use super::progress::Progress;
 use super::rest::{self, Gateway, Handle, Manager};
@@ -88,6 +88,10 @@ impl Supervisor {
             None => Ok(()),
             Some(FlinkError::Table(TableError::Fenced { .. })) => Err(JobError::TakenOver {
                 job: self.view.name.into(),
+            }),
+            Some(FlinkError::Overtaken { gap }) => Err(JobError::Overtaken {
+                job: self.view.name.into(),
+                gap,
             }),
             Some(error) => Err(JobError::Body(Box::new(error))),
         }
@@ -202,8 +206,18 @@ impl Claimed<'_> {
             (Phase::Resting, None) => Seen::Unknown,
             _ => self.manager.see(&job).await?,
         };
-        match self.course.decide(&seen, written, self.should_run()) {
-            Action::Submit => return self.submit(written).await,
+        let gap = self.progress.gap().await?;
+        if let InputGap::Unconfirmed { offsets, .. } = gap
+            && offsets != self.course.unread
+            && (!self.course.is_strict || self.course.phase == Phase::Resting)
+        {
+            self.store(|course| course.unread = offsets).await?;
+        }
+        match self
+            .course
+            .decide(&seen, (written, &gap), self.should_run())
+        {
+            Action::Submit => return self.submit(written, gap).await,
             Action::Enter(phase) => {
                 self.store(|course| course.phase = phase).await?;
                 return if phase == Phase::Lost {
@@ -263,6 +277,7 @@ impl Claimed<'_> {
             .is_doubtful
             .then(|| Problem::new(ProblemKind::SuspectResults, DOUBT));
         self.status.set_doubts(doubt.as_slice());
+        self.status.set_skipped(self.course.skipped);
         self.progress.report(self.status, has_committed).await?;
         if !self.is_recovering {
             self.status.recover();
@@ -270,7 +285,7 @@ impl Claimed<'_> {
         Ok(())
     }
 
-    async fn submit(&mut self, written: i64) -> Result<(), FlinkError> {
+    async fn submit(&mut self, written: i64, gap: InputGap) -> Result<(), FlinkError> {
         // Flink's clients would create missing topics with the wrong configuration.
         self.progress.report(self.status, false).await?;
         create_topic(&self.cluster, &self.of.view.dead_letters, &[]).await?;
@@ -280,6 +295,11 @@ impl Claimed<'_> {
             ..self.course.clone()
         };
         if self.course.phase == Phase::Resting {
+            next.is_strict = gap == InputGap::None;
+            if let InputGap::Unconfirmed { description, .. } = gap {
+                return Err(FlinkError::Overtaken { gap: description });
+            }
+            next.skipped += std::mem::take(&mut next.unread);
             let digest = Md5::digest(format!(
                 "{} {} {}",
                 self.of.number, self.of.view.name, next.ended
@@ -317,7 +337,11 @@ impl Claimed<'_> {
             "state.savepoints.dir",
         ])
         .unwrap_or(checkpoints);
-        for statement in self.script.definitions(&self.of.flink.client) {
+        let mut script = self.script.clone();
+        if next.is_strict {
+            script.forbid_gaps();
+        }
+        for statement in script.definitions(&self.of.flink.client) {
             self.gateway.run(session, &statement).await?;
         }
         let (is_first, old) = (self.course.phase == Phase::Resting, self.course.clone());

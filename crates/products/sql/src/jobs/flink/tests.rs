@@ -7,7 +7,7 @@ use mainstem_dialect::computed::parse;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Statement;
 
-use super::course::{Action, Checkpoint, Course, Phase, Seen};
+use super::course::{Action, Checkpoint, Course, InputGap, Phase, Seen};
 use super::{Schemas, Script, explain};
 use crate::jobs::view::View;
 
@@ -109,12 +109,44 @@ fn no_job_starts_from_a_stale_checkpoint() {
         let course = Course {
             phase,
             from: at("old"),
+            is_strict: true,
             ..Course::default()
         };
         assert_eq!(
-            course.decide(&seen, written, should_run),
+            course.decide(&seen, (written, &InputGap::None), should_run),
             expected,
             "{phase:?} {seen:?}"
         );
+    }
+}
+
+#[test]
+fn only_a_confirmed_gap_is_passed() {
+    use Action::{Cancel, Stop, Wait};
+    let unconfirmed = || InputGap::Unconfirmed {
+        offsets: 1,
+        description: String::new(),
+    };
+    let running = || Seen::Running { last: None };
+    let failing = || Seen::Changing {
+        failure: Some(String::new()),
+    };
+    for (is_strict, seen, gap, expected) in [
+        (true, running(), unconfirmed(), Wait),
+        (true, failing(), unconfirmed(), Cancel),
+        (true, failing(), InputGap::Accepted, Cancel),
+        (true, failing(), InputGap::None, Wait),
+        (false, running(), unconfirmed(), Cancel),
+        (false, running(), InputGap::Accepted, Wait),
+        (false, failing(), InputGap::Accepted, Wait),
+        (false, running(), InputGap::None, Stop),
+    ] {
+        let course = Course {
+            phase: Phase::Committed,
+            is_strict,
+            ..Course::default()
+        };
+        let action = course.decide(&seen, (0, &gap), true);
+        assert_eq!(action, expected, "{is_strict} {seen:?} {gap:?}");
     }
 }
