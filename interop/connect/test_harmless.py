@@ -4,9 +4,12 @@ import contextlib
 import json
 import re
 import sqlite3
+import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from confluent_kafka import Producer
 from harness import DIR, Postgres, wait
 from mysql_servers import MariaDb
 from test_migrations import LONG_TEXT, query
@@ -112,6 +115,35 @@ def test_a_table_in_use_holds_back_neither_the_application_nor_other_tables(post
     eventually("the table that was in use", lambda: read(node, "SELECT * FROM shop.busy"), ([(1,)], ""))
 
 
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_a_snapshot_gives_way_to_migrations(request, node, eventually, kind):
+    server, rows = request.getfixturevalue(kind), 40_000
+    numbers, copying, impatient = {
+        "postgres": (
+            f"generate_series(1, {rows}) seq",
+            "SELECT 1 FROM pg_stat_activity WHERE state = 'active' AND query LIKE 'SELECT \"id%big%'",
+            "SET lock_timeout = '2s'",
+        ),
+        "mariadb": (
+            f"(WITH RECURSIVE s (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s WHERE n < 199) SELECT 200 * a.n + b.n AS seq FROM s a, s b) x WHERE seq < {rows}",
+            "SELECT 1 FROM information_schema.processlist WHERE info LIKE '/* mainstem%big%'",
+            "SET lock_wait_timeout = 2",
+        ),
+    }[kind]
+    migrate(server, "; ".join(f"CREATE TABLE {it} (id int PRIMARY KEY, x int, y int, note text)" for it in ("big", "later")))
+    migrate(server, f"INSERT INTO big SELECT seq, 1, 2, repeat('x', 1500) FROM {numbers}; INSERT INTO later VALUES (1, 3, 4, '')")
+    with ThreadPoolExecutor() as threads:
+        created = threads.submit(node.sql, source(server, kind))
+        wait("the copy", lambda: server.sql(copying), pause=0.02)
+        server.sql(f"{impatient}; ALTER TABLE big ADD COLUMN z int; UPDATE big SET x = 5 WHERE id % 1000 = 1")
+        wait("the next copy", lambda: server.sql(copying), pause=0.02)
+        swap = "; ".join(f"ALTER TABLE later RENAME COLUMN {old} TO {new}" for old, new in ("xt", "yx", "ty"))
+        server.sql(f"{impatient}; {swap}")
+        created.result()
+    text = "SELECT count(*), sum(b.x), sum(l.x), sum(l.y) FROM {0}big b LEFT JOIN {0}later l ON l.id = b.id"
+    eventually("the rows", lambda: read(node, text.format("shop.")), (server.sql(text.format("")), ""))
+
+
 def test_drop_restores_only_the_identities_that_the_source_has_set(postgres, node):
     migrate(postgres, "; ".join(f"CREATE TABLE {it} (id int PRIMARY KEY, code int NOT NULL UNIQUE)" for it in ("plain", "whole", "indexed", "keyless")))
     migrate(postgres, "ALTER TABLE whole REPLICA IDENTITY FULL; ALTER TABLE indexed REPLICA IDENTITY USING INDEX indexed_code_key")
@@ -197,14 +229,36 @@ def test_a_large_value_without_a_last_version_is_repaired(postgres, node, eventu
     assert [(it["op"], it["before"] is not None) for it in events(node, "a")] == [*first, ("r", False), ("u", True)]
 
 
+def create_connector(node, postgres, name, more=None):
+    options = {"hostname": "127.0.0.1", "port": postgres.port, "user": "postgres", "password": postgres.PASSWORD, "dbname": "postgres"}
+    options = {f"database.{key}": value for key, value in options.items()} | {"topic.prefix": name, "slot.name": name} | (more or {})
+    node.put(name, {"connector.class": "postgres-source", **options})
+
+
+def test_deleting_a_connector_resets_only_the_identities_that_it_has_set(postgres, node, eventually):
+    migrate(postgres, "; ".join(f"CREATE TABLE {it} (id int PRIMARY KEY)" for it in ("plain", "whole", "busy")))
+    migrate(postgres, "ALTER TABLE whole REPLICA IDENTITY FULL; CREATE TABLE keyless (n int); INSERT INTO keyless VALUES (1)")
+    before = identities(postgres) | {"later": "d"}
+    with postgres.connect() as reader, reader.transaction():
+        reader.execute("TABLE busy")
+        create_connector(node, postgres, "own", {"replica.identity.autoset.values": ".*:FULL"})
+        wait("a start that fails halfway", lambda: "a table is in use" in str(node.tasks("own")))
+    wait("the snapshot", lambda: node.read("own.public.keyless"))
+    node.restart()
+    postgres.sql("CREATE TABLE later (id int PRIMARY KEY); INSERT INTO later VALUES (1)")
+    wait("the later table", lambda: node.read("own.public.later"))
+    assert set(identities(postgres).values()) == {"f"}
+    node.run("connector", "delete", "own", "--yes")
+    assert identities(postgres) == before
+    postgres.sql("UPDATE keyless SET n = 2")
+
+
 def test_deleting_a_connector_frees_only_what_it_has_created(postgres, node):
     def state():
         return [sorted(it for (it,) in postgres.sql(sql)) for sql in ("SELECT slot_name FROM pg_replication_slots", "SELECT pubname FROM pg_publication")]
 
     def run_and_delete(name):
-        options = {"hostname": "127.0.0.1", "port": postgres.port, "user": "postgres", "password": postgres.PASSWORD, "dbname": "postgres"}
-        options = {f"database.{key}": value for key, value in options.items()} | {"topic.prefix": name, "slot.name": name}
-        node.run("connector", "create", name, "connector.class=postgres-source", *(f"{key}={value}" for key, value in options.items()))
+        create_connector(node, postgres, name)
         wait("its offsets", lambda: node.call("GET", f"/connectors/{name}/offsets")["offsets"])
         node.run("connector", "delete", name, "--yes")
 
@@ -256,6 +310,39 @@ def test_another_machine_needs_a_trusted_certificate_unless_the_url_says_otherwi
     wait("the refusal", lambda: "sslmode" in node.run("sql", "-e", "SHOW JOBS"))
     node.sql(f"DROP SINK one; {one.format(copy + plain)}")
     eventually("the copy", lambda: node.refusal("reconcile", "one"), "")
+
+
+def test_a_stored_connection_verifies_once_its_server_has_a_trusted_certificate(postgres, node, eventually):
+    def last_record(topic, key):
+        return [it for it in node.read(topic) if it.key() == key][-1]
+
+    def set_tls(value):
+        migrate(postgres, f"ALTER SYSTEM SET ssl = {value}; SELECT pg_reload_conf()")
+        node.restart()
+
+    # This leads to the loopback address too.
+    host, stored = "0.0.0.0", [("connect-configs", b"connector-old"), ("mainstem.definitions", b"one")]
+    request = f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=db -addext subjectAltName=IP:{host} -addext basicConstraints=CA:FALSE"
+    subprocess.run([*request.split(), "-keyout", "server.key", "-out", "server.crt"], cwd=postgres.data, user=postgres.user, check=True, capture_output=True)
+    node.env["SSL_CERT_FILE"] = str(postgres.data / "server.crt")
+    migrate(postgres, f"{ACCOUNTS}; CREATE DATABASE copy")
+    create_connector(node, postgres, "old", {"database.hostname": host})
+    url = postgres.url("copy").replace("127.0.0.1", host)
+    node.sql(f"CREATE SOURCE s (n INT); INSERT INTO s VALUES (1); CREATE SINK one FROM s WITH (connector = 'postgres', url = '{url}')")
+    # Release 0.5 stored no such field.
+    producer, mark = Producer({"bootstrap.servers": node.bootstrap}), b'"verifies_tls":true'
+    for topic, key in stored:
+        record = last_record(topic, key)
+        producer.produce(topic, record.value().replace(mark, b'"verifies_tls":false'), key, headers=record.headers())
+    assert producer.flush(60) == 0
+    node.restart()
+    wait("the connector without TLS", lambda: node.read("old.public.accounts"))
+    eventually("the sink without TLS", lambda: node.refusal("reconcile", "one"), "")
+    set_tls("on")
+    wait("both marks", lambda: all(mark in last_record(*it).value() for it in stored))
+    set_tls("off")
+    wait("the sink's refusal", lambda: "sslmode" in node.run("sql", "-e", "SHOW JOBS"))
+    wait("the connector's refusal", lambda: "sslmode" in str(node.tasks("old")))
 
 
 def test_the_setup_steps_fit_the_hosting_service(postgres, node):

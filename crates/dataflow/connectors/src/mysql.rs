@@ -19,6 +19,7 @@ mod gtid;
 mod history;
 mod limits;
 mod lock;
+mod lock_watch;
 mod position;
 mod provenance;
 mod savepoints;

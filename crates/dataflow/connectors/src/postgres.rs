@@ -17,6 +17,7 @@ mod hold;
 mod identity;
 mod limits;
 mod lock;
+mod lock_watch;
 mod monitor;
 mod pgoutput;
 mod position;
@@ -26,8 +27,10 @@ mod session;
 mod settings;
 mod setup;
 mod snapshot;
+mod snapshot_session;
 mod source;
 mod startup;
+mod stored_undo;
 mod stream;
 mod table;
 #[cfg(test)]
@@ -35,9 +38,7 @@ mod tests;
 mod upkeep;
 mod values;
 
-use mainstem_plugin::{
-    Connector, Direction, Extras, FarEnd, Finding, Guarantee, Source, Trial, Tried,
-};
+use mainstem_plugin::{Connector, Direction, Extras, FarEnd, Finding, Guarantee, Trial, Tried};
 
 pub static CONNECTOR: Connector = Connector {
     class: "io.debezium.connector.postgresql.PostgresConnector",
@@ -71,10 +72,7 @@ pub static CONNECTOR: Connector = Connector {
         },
     }),
     direction: Direction::Source(|context, offsets| {
-        Box::pin(async move {
-            let capture = source::Capture::start(&context, &offsets).await?;
-            Ok(Box::new(capture) as Box<dyn Source>)
-        })
+        Box::pin(async move { source::Capture::start(&context, &offsets).await })
     }),
 };
 

@@ -38,6 +38,8 @@ pub enum CaptureError {
     Garbled(&'static str),
     #[error("a table was altered while the snapshot began")]
     Unsettled,
+    #[error("the snapshot has given way to a migration, and continues after it")]
+    GaveWay,
     #[error("a transaction in the binlog isn't visible to a snapshot yet")]
     Uncommitted,
     #[error("the server has {name}={found}. Set {name}={expected}")]
@@ -148,12 +150,14 @@ impl From<mysql_async::Error> for CaptureError {
 
 impl From<CaptureError> for Error {
     fn from(error: CaptureError) -> Self {
-        use CaptureError::{Closed, Garbled, Server, Silent, TablesInUse, Uncommitted, Unsettled};
+        use CaptureError::{
+            Closed, Garbled, GaveWay, Server, Silent, TablesInUse, Uncommitted, Unsettled,
+        };
         match &error {
             Server(cause) if cause.is_retriable() => {
                 Self::retry_at(cause.unreachable().map(str::to_owned), error)
             }
-            Silent(_) | Closed | Garbled(_) | Unsettled | Uncommitted | TablesInUse => {
+            Silent(_) | Closed | Garbled(_) | Unsettled | GaveWay | Uncommitted | TablesInUse => {
                 Self::retry(error)
             }
             _ => Self::fatal(error),

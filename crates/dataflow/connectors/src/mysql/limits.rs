@@ -26,6 +26,11 @@ pub const LOCK_WAIT: Duration = Duration::from_millis(500);
 pub const LOCK_WAIT_PER_TABLE: Duration = Duration::from_millis(1);
 /// The pause after an attempt that failed.
 pub const LOCK_PAUSE: Duration = Duration::from_secs(10);
+/// The least time between two looks for a migration that waits for the snapshot. A slow look is followed by so many times its duration.
+pub const PROBE_PAUSE: Duration = Duration::from_millis(50);
+pub const PROBE_REST: u32 = 4;
+/// The tables that one query of such a look opens.
+pub const PROBED_TABLES_MAX: usize = 100;
 /// The server ends a session with a transaction or a lock after this much silence, because the worker's machine may be dead.
 pub const ABANDONED_AFTER: Duration = Duration::from_secs(60);
 /// The same for the lock at the start of a snapshot, which is needed for three queries.

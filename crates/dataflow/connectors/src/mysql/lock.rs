@@ -44,10 +44,7 @@ async fn attempt(
     tables: &[&TableId],
     wait: Duration,
 ) -> Result<()> {
-    let [id] = session.row("SELECT CONNECTION_ID()").await?;
-    let id: u64 = id
-        .parse()
-        .map_err(|_| CaptureError::Garbled("the id of a connection is malformed"))?;
+    let id = session.id().await?;
     let each = Vec::from_iter(tables.iter().map(|id| format!("{} READ", id.quoted())));
     for sql in [
         &format!("LOCK TABLES {}", each.join(", ")),

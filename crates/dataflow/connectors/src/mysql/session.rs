@@ -55,6 +55,13 @@ impl Session {
         .await
     }
 
+    /// Its id in the server's list of processes.
+    pub async fn id(&mut self) -> Result<u64> {
+        let [id] = self.row("SELECT CONNECTION_ID()").await?;
+        id.parse()
+            .map_err(|_| CaptureError::Garbled("the id of a connection is malformed"))
+    }
+
     /// Keeps the session from expiring. Success proves that its transaction and its locks have lasted.
     pub async fn ping(&mut self) -> Result<()> {
         self.execute("DO 0").await

@@ -15,6 +15,7 @@ use super::error::{CaptureError, Result, code};
 use super::history::{History, Progress};
 use super::limits::{ABANDONED_AFTER, BRIEF_LOCK_MAX, PING_PERIOD};
 use super::lock::lock;
+use super::lock_watch::LockWatch;
 use super::position::Point;
 use super::provenance::Provenance;
 use super::scan::Scan;
@@ -33,6 +34,8 @@ pub struct Snapshot {
     scan: Option<Scan>,
     /// Holds the lock of `snapshot.locking.mode=extended`.
     lock: Option<Session>,
+    /// `None` in that mode, in which the user has chosen to block the tables.
+    watch: Option<LockWatch>,
     last_ping: Instant,
     /// Debezium's word for the place of the next row, unless that is the last of its table.
     place: &'static str,
@@ -59,6 +62,10 @@ impl Snapshot {
         wanted.retain(|id, _| settings.snapshot == SnapshotMode::Always || !history.follows(id));
         let copied = Vec::from_iter(wanted.keys().filter(|id| settings.copies(id)));
         let (point, mut lock) = begin(&mut session, server, settings, &copied).await?;
+        let watch = match lock.is_none() && !copied.is_empty() {
+            true => Some(LockWatch::start(&mut session, &copied).await?),
+            false => None,
+        };
         let planning = plan(&mut session, settings, wanted);
         let mut plans = while_pinging([lock.as_mut(), None], planning).await?;
         // Definitions aren't part of a snapshot. One that is the same before and after is the one at `point`.
@@ -90,6 +97,7 @@ impl Snapshot {
             session: Some(session),
             scan: None,
             lock,
+            watch,
             last_ping: Instant::now(),
             place: if interrupted.is_some() {
                 "true"
@@ -110,6 +118,7 @@ impl Snapshot {
 
     /// Call this before each batch. It fails if the server has ended the transaction or the lock.
     pub async fn keep_alive(&mut self) -> Result<()> {
+        self.check_watch()?;
         if self.last_ping.elapsed() >= PING_PERIOD {
             for session in self.session.iter_mut().chain(&mut self.lock) {
                 session.ping().await?;
@@ -117,6 +126,11 @@ impl Snapshot {
             self.last_ping = Instant::now();
         }
         Ok(())
+    }
+
+    fn check_watch(&self) -> Result<()> {
+        let checked = self.watch.as_ref().map_or(Ok(()), LockWatch::check);
+        checked.map_err(if_dropped)
     }
 
     /// While the stream catches up: drops the changes of rows that the interrupted copy hasn't reached.
@@ -173,7 +187,8 @@ impl Snapshot {
         while self.scan.is_none() && !self.is_done() && !changes.is_full() {
             self.enter_table(changes, &at)?;
         }
-        self.copy(changes, at).await
+        let copied = self.copy(changes, at).await;
+        copied.map_err(|error| self.check_watch().err().unwrap_or(error))
     }
 
     fn enter_table(&mut self, changes: &mut Changes<'_>, at: &Provenance) -> Result<()> {
@@ -261,7 +276,7 @@ async fn plan(
 ) -> Result<Vec<Plan>> {
     let mut plans = Vec::new();
     for (id, create) in tables {
-        // From this query on, `ALTER TABLE` waits for the snapshot.
+        // From this query on, `ALTER TABLE` ends the snapshot.
         let any_row = format!("SELECT 1 FROM {} LIMIT 1", id.quoted());
         let has_rows = settings.copies(&id)
             && !session

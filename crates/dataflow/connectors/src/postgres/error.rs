@@ -117,8 +117,12 @@ pub enum CaptureError {
     NewerLedger(u64),
     #[error("a table is in use, so this statement has to wait: {0}")]
     InUse(String),
-    #[error("{0} was truncated or rewritten while the snapshot began")]
+    #[error(
+        "{0} was altered or truncated before the snapshot reached it, so a newer snapshot continues"
+    )]
     Rewritten(String),
+    #[error("the snapshot has given way to a migration, and continues after it")]
+    GaveWay,
     #[error("a table was dropped or renamed while its capture began: {0}")]
     Vanished(String),
     #[error(
@@ -193,6 +197,7 @@ impl CaptureError {
             | Self::SlotInUse { .. }
             | Self::InUse(_)
             | Self::Rewritten(_)
+            | Self::GaveWay
             | Self::Vanished(_) => true,
             _ => false,
         }

@@ -41,6 +41,9 @@ pub async fn take(
     let is_done = attempt(session, &sql).await?;
     if is_done {
         *undo = next;
+        if !settings.owns_publication() {
+            settings.undo.set(undo.clone());
+        }
     }
     Ok(is_done)
 }

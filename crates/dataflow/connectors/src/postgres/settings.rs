@@ -9,6 +9,7 @@ use regex::Regex;
 use super::config::UNSUPPORTED;
 use super::limits::NAME_BYTES_MAX;
 use super::session::{Login, identifier};
+use super::stored_undo::StoredUndo;
 use crate::cdc::rules::{Filter, Rules, pattern, require};
 use crate::cdc::warnings::repairs_drift;
 
@@ -53,6 +54,8 @@ pub struct Settings {
     /// True if the runtime repairs drifted topics, so a warning needs no remedy.
     pub repairs_drift: bool,
     pub identities: Vec<Identity>,
+    /// Empty if the source owns its publication.
+    pub undo: StoredUndo,
     /// See [`mainstem_plugin::Context::is_recovered`].
     pub is_recovered: bool,
 }
@@ -90,6 +93,7 @@ impl Settings {
             drift_tables: Filter::exclude(config, "drift.ignore.list")?,
             repairs_drift: repairs_drift(config),
             identities: identities(config)?,
+            undo: StoredUndo::default(),
             is_recovered: false,
         })
     }

@@ -8,6 +8,7 @@ use super::position::{Position, partition};
 use super::session::{Login, Session, commas, identifier, literal};
 use super::settings::Settings;
 use super::startup::drop_slot;
+use super::stored_undo::StoredUndo;
 use super::{catalog, lock, publication};
 
 const DENIED: &str = "42501";
@@ -138,10 +139,7 @@ pub async fn discard(context: Context) -> Result<(), Error> {
         session.execute(&publication).await.map(|()| left)
     };
     match dropped.await {
-        Ok(left) if left.is_empty() => Ok(()),
-        Ok(left) => Err(Error::fatal(format!(
-            "some tables are in use, and keep the replica identity that the source has set. Run later: {left}"
-        ))),
+        Ok(left) => left.map_or(Ok(()), |warning| Err(Error::fatal(warning))),
         Err(error) => Err(Error::fatal(format!(
             "its replication slot may be left, and would retain WAL: {error}. Run: SELECT pg_drop_replication_slot({}); {publication};",
             literal(&settings.slot)
@@ -149,43 +147,57 @@ pub async fn discard(context: Context) -> Result<(), Error> {
     }
 }
 
-/// Drops the slot and the publication, as far as the connector has created them.
+/// Drops the slot and the publication, as far as the connector has created them, and resets the identities that it has set.
 pub async fn delete(context: Context, offsets: Vec<SourceOffset>) -> Result<(), Error> {
-    let settings = Settings::new(&context.config)?;
+    let mut settings = Settings::new(&context.config)?;
     // The connector of a source of SQL returns, until `DROP SOURCE` discards it.
     if settings.owns_publication() {
         return Ok(());
     }
+    settings.undo = StoredUndo::from_offsets(&settings.prefix, &offsets)?;
     let left = |cause: &str| {
         let slot = literal(&settings.slot);
-        Error::fatal(format!(
+        format!(
             "the replication slot {cause}. It can fill PostgreSQL's disk; to drop it: SELECT pg_drop_replication_slot({slot})"
-        ))
+        )
     };
     let stored = offsets
         .iter()
         .find(|it| it.partition == partition(&settings));
     let stored = stored.and_then(|it| Position::from_offset(&it.offset).ok());
-    let Some(stored) = stored.filter(|it| it.created.slot.as_ref() == Some(&settings.slot)) else {
-        return Err(left(
-            "stays, because the connector isn't known to have created it",
-        ));
-    };
+    let Position {
+        server, created, ..
+    } = stored.unwrap_or_default();
+    let owns_slot = created.slot.as_ref() == Some(&settings.slot);
+    let foreign = left("stays, because the connector isn't known to have created it");
+    if !owns_slot && settings.undo.is_empty() {
+        return Err(Error::fatal(foreign));
+    }
     let login = settings.login(&context.files)?;
     let dropped = async {
         let mut session = Session::for_queries(&login).await?;
         let [system] = session
             .row("SELECT system_identifier FROM pg_control_system()")
             .await?;
-        if stored.server.is_none_or(|it| it.system != system) {
-            return Ok(Some(left("is on another server")));
+        if server.map_or(owns_slot, |it| it.system != system) {
+            return Ok(vec![left("is on another server")]);
         }
-        drop_closed_slot(&mut session, &settings).await?;
-        drop_publication(&mut session, &settings, stored.created.publication).await
+        let mut warnings = match owns_slot {
+            true => {
+                drop_closed_slot(&mut session, &settings).await?;
+                Vec::from_iter(
+                    drop_publication(&mut session, &settings, created.publication).await?,
+                )
+            }
+            false => vec![foreign],
+        };
+        warnings.extend(reset_identities(&mut session, &settings).await?);
+        Ok::<_, CaptureError>(warnings)
     };
     match dropped.await {
-        Ok(rest) => rest.map_or(Ok(()), Err),
-        Err(error) => Err(left(&format!("may be left ({error})"))),
+        Ok(warnings) if warnings.is_empty() => Ok(()),
+        Ok(warnings) => Err(Error::fatal(warnings.join(". Also, "))),
+        Err(error) => Err(Error::fatal(left(&format!("may be left ({error})")))),
     }
 }
 
@@ -194,7 +206,7 @@ async fn drop_publication(
     session: &mut Session,
     settings: &Settings,
     created: Option<u64>,
-) -> Result<Option<Error>> {
+) -> Result<Option<String>> {
     if created.is_none() || publication::oid(session, settings).await?.map(u64::from) != created {
         return Ok(None);
     }
@@ -209,9 +221,9 @@ async fn drop_publication(
     if other.is_empty() {
         return session.execute(&statement).await.map(|()| None);
     }
-    Ok(Some(Error::fatal(format!(
+    Ok(Some(format!(
         "the publication stays, because the reader of the slot {other} may use it. If it doesn't, run: {statement}"
-    ))))
+    )))
 }
 
 async fn drop_closed_slot(session: &mut Session, settings: &Settings) -> Result<()> {
@@ -226,20 +238,23 @@ async fn drop_closed_slot(session: &mut Session, settings: &Settings) -> Result<
     drop_slot(session, settings).await
 }
 
-/// Returns the statements that got no lock.
-async fn reset_identities(session: &mut Session, settings: &Settings) -> Result<String> {
-    if !settings.owns_publication() || publication::oid(session, settings).await?.is_none() {
-        return Ok(String::new());
+/// Returns a warning with the statements that got no lock.
+async fn reset_identities(session: &mut Session, settings: &Settings) -> Result<Option<String>> {
+    if settings.owns_publication() && publication::oid(session, settings).await?.is_some() {
+        // From now on, the publication demands no identity.
+        let name = identifier(&settings.publication);
+        session
+            .execute(&format!(
+                "ALTER PUBLICATION {name} SET (publish = 'insert')"
+            ))
+            .await?;
+    } else if settings.undo.is_empty() {
+        return Ok(None);
     }
-    // From now on, the publication demands no identity.
-    let name = identifier(&settings.publication);
-    session
-        .execute(&format!(
-            "ALTER PUBLICATION {name} SET (publish = 'insert')"
-        ))
-        .await?;
-    let survey = publication::survey(session, settings).await?;
-    let work = (survey.resets(), survey.undo());
+    let work = publication::survey(session, settings).await?.resets();
     let left = lock::take_all(session, settings, work, LOCK_REFUSALS_MAX).await?;
-    Ok(Vec::from_iter(left.iter().map(|step| format!("{};", step.sql))).join(" "))
+    let left = Vec::from_iter(left.iter().map(|step| format!("{};", step.sql))).join(" ");
+    Ok((!left.is_empty()).then(|| {
+        format!("some tables are in use, and keep the replica identity that the source has set. Run later: {left}")
+    }))
 }

@@ -3,6 +3,9 @@
 //! A snapshot dies with its connection, so an interrupted copy continues in a newer one. Say rows 1 to 500 were copied at LSN 100, and the new
 //! snapshot is at LSN 180. The stream first catches up from 100 to 180, for keys up to 500 only. Now the topic looks as if those rows had been
 //! copied at 180, and the copy continues after key 500. This works after any number of interruptions, also during the catch-up.
+//!
+//! Only the table that is being copied is locked. A migration of that table [ends the snapshot](LockWatch) at once, and one of a later table
+//! ends it when the copy gets there.
 
 use std::collections::VecDeque;
 
@@ -16,12 +19,14 @@ use super::catalog::{self, ColumnEntry, TableEntry};
 use super::error::{CaptureError, Result};
 use super::events::Events;
 use super::facts::{self, Facts};
+use super::lock_watch::LockWatch;
 use super::pgoutput::data_row;
-use super::position::{Copied, LastRow, Position, parse_lsn};
+use super::position::{Copied, LastRow, Position};
 use super::provenance::Provenance;
 use super::publication;
 use super::session::{DATA_ROW, Login, READY, Session, commas, identifier, literal};
 use super::settings::Settings;
+use super::snapshot_session::{UNLOCK, import, lock, lock_unaltered};
 use super::table::Table;
 use crate::cdc::descriptions;
 use crate::cdc::limits::POLL_TIMEOUT;
@@ -30,6 +35,7 @@ use crate::cdc::shape::Shape;
 pub struct Snapshot {
     /// In the transaction that sees the snapshot.
     pub session: Session,
+    pub watch: LockWatch,
     at: Provenance,
     /// The tables that still have rows to copy. The first is the current one.
     scans: VecDeque<Scan>,
@@ -62,13 +68,14 @@ enum Start {
 impl Snapshot {
     pub async fn open(
         login: &Login,
-        replication: &mut Session,
+        (replication, queries): (&mut Session, &mut Session),
         settings: &Settings,
         copied: &Copied,
         captured_tables: &mut CapturedTables,
     ) -> Result<Self> {
         let mut session = Session::for_queries(login).await?;
         let lsn = import(&mut session, replication).await?;
+        let watch = LockWatch::start(login, &mut session).await?;
         let (mut scans, mut empty) = (VecDeque::new(), Vec::new());
         let survey = publication::survey(&mut session, settings).await?;
         let dropped = || CaptureError::PublicationDropped(settings.publication.clone());
@@ -86,6 +93,7 @@ impl Snapshot {
                     scan.facts = found.remove(&*scan.table.shape.topic);
                 }
                 scans.push_back(scan);
+                session.execute(UNLOCK).await?;
             }
         }
         captured_tables.open(settings, horizon, found);
@@ -93,10 +101,7 @@ impl Snapshot {
         while let Some(scan) = scans
             .back()
             .filter(|scan| matches!(scan.start, Start::First))
-            && session
-                .row(&format!("SELECT EXISTS (SELECT {})", scan.rows()))
-                .await?
-                == ["f"]
+            && scan.is_empty(&mut session, queries).await?
         {
             empty.extend(scans.pop_back());
         }
@@ -112,6 +117,7 @@ impl Snapshot {
         };
         Ok(Self {
             session,
+            watch,
             at,
             scans,
             empty,
@@ -175,10 +181,12 @@ impl Snapshot {
     /// Copies some rows of one table. Returns false if it had to wait.
     pub async fn poll(
         &mut self,
+        queries: &mut Session,
         position: &mut Position,
         captured_tables: &mut CapturedTables,
         events: &mut Events<'_>,
     ) -> Result<bool> {
+        self.watch.check().await?;
         let is_last_table = self.scans.len() == 1;
         events.unix_micros = Timestamp::now().as_microsecond();
         let Some(scan) = self.scans.front_mut() else {
@@ -186,8 +194,11 @@ impl Snapshot {
             return Ok(true);
         };
         if !std::mem::replace(&mut self.is_scanning, true) {
+            lock_unaltered(&mut self.session, queries, &scan.entry).await?;
             scan.announce_repeat(&self.at, events)?;
-            self.session.send(&scan.query()).await?;
+            self.session
+                .send(&format!("{}; {UNLOCK}", scan.query()))
+                .await?;
         }
         let (deadline, mut emitted) = (Instant::now() + POLL_TIMEOUT, None);
         while self.is_scanning
@@ -329,6 +340,12 @@ impl Scan {
         Ok(())
     }
 
+    async fn is_empty(&self, snapshot: &mut Session, queries: &mut Session) -> Result<bool> {
+        lock_unaltered(snapshot, queries, &self.entry).await?;
+        let sql = format!("SELECT EXISTS (SELECT {}); {UNLOCK}", self.rows());
+        Ok(snapshot.row(&sql).await? == ["f"])
+    }
+
     /// Ends with a `WHERE` clause.
     pub fn select(&self) -> String {
         let columns = self.table.relation.columns.iter().enumerate();
@@ -404,45 +421,4 @@ pub fn describe(order: &[ColumnEntry]) -> String {
             .iter()
             .map(|column| format!("{} {}", column.name, column.cast)),
     )
-}
-
-/// Begins a transaction whose snapshot has an exact LSN. Only a new slot provides that.
-async fn import(session: &mut Session, replication: &mut Session) -> Result<Lsn> {
-    let [process] = replication.row("SELECT pg_backend_pid()").await?;
-    let slot = identifier(&format!("mainstem_snapshot_{process}"));
-    let [_, lsn, name, _] = replication
-        .row(&format!(
-            "CREATE_REPLICATION_SLOT {slot} TEMPORARY LOGICAL pgoutput EXPORT_SNAPSHOT"
-        ))
-        .await?;
-    session
-        .execute(&format!(
-            "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT {}",
-            literal(&name)
-        ))
-        .await?;
-    replication
-        .execute(&format!("DROP_REPLICATION_SLOT {slot}"))
-        .await?;
-    parse_lsn(&lsn)
-}
-
-/// A table that is truncated or rewritten looks empty to older snapshots. This prevents that, and checks that it hasn't just happened.
-pub async fn lock(session: &mut Session, table: &TableEntry) -> Result<()> {
-    let (name, oid) = (table.sql(), table.oid);
-    // Unlike LOCK TABLE, a query also works if the user may read only some columns.
-    let sql = format!(
-        "SELECT FROM {name} LIMIT 0;
-         SELECT count(*) FROM pg_class WHERE oid IN (SELECT {oid}::oid UNION SELECT relid FROM pg_partition_tree({oid}::oid))
-             AND relkind = 'r' AND relfilenode IS DISTINCT FROM pg_relation_filenode(oid)"
-    );
-    match session
-        .row(&sql)
-        .await
-        .map_err(CaptureError::of_listed_table)?
-        == ["0"]
-    {
-        true => Ok(()),
-        false => Err(CaptureError::Rewritten(table.full_name())),
-    }
 }

@@ -28,6 +28,7 @@ use super::position::{Copied, Position, partition};
 use super::session::{Login, Session};
 use super::settings::{Settings, SnapshotMode};
 use super::snapshot::{Scan, Snapshot};
+use super::stored_undo::{FailedStart, StoredUndo};
 use super::stream::Stream;
 use super::upkeep::Upkeep;
 use super::{setup, startup};
@@ -73,7 +74,10 @@ struct Reader {
 }
 
 impl Capture {
-    pub async fn start(context: &Context, offsets: &[SourceOffset]) -> Result<Self, Error> {
+    pub async fn start(
+        context: &Context,
+        offsets: &[SourceOffset],
+    ) -> Result<Box<dyn Source>, Error> {
         let mut settings = Settings::new(&context.config)?;
         settings.is_recovered = context.is_recovered;
         let stored = offsets
@@ -88,15 +92,26 @@ impl Capture {
         };
         settings.topics.load(offsets).map_err(Error::fatal)?;
         settings.topics.assign_beside(captured_tables.topics());
+        settings.undo = StoredUndo::from_offsets(&settings.prefix, offsets)?;
         let login = settings.login(&context.files)?;
         let (incremental, drifted) = (
             Incremental::new(&settings, offsets)?,
             captured_tables.drifts(&settings),
         );
-        let reader = Reader::open(login, &settings, stored.clone(), captured_tables).await?;
+        let reader = match Reader::open(login, &settings, stored.clone(), captured_tables).await {
+            Ok(reader) => reader,
+            Err(error) => {
+                let offsets = settings.undo.take_offsets(&settings.prefix);
+                if offsets.is_empty() {
+                    return Err(error.into());
+                }
+                let error = Some(error.into());
+                return Ok(Box::new(FailedStart { offsets, error }));
+            }
+        };
         // From now on, only another client can move the slot.
         settings.is_recovered = false;
-        Ok(Self {
+        Ok(Box::new(Self {
             incremental,
             drifted,
             reader,
@@ -114,7 +129,7 @@ impl Capture {
             last_heartbeat: Instant::now(),
             is_slot_dropped: false,
             origin: Origin::default(),
-        })
+        }))
     }
 
     async fn keep_up(&mut self) -> Result<()> {
@@ -158,7 +173,12 @@ impl Capture {
             {
                 incremental.read(settings, &mut chunks).await?;
             }
-            reader.poll(&mut events).await?
+            match (reader.poll(&mut events).await, &mut reader.snapshot) {
+                (Err(error), Some(snapshot)) => {
+                    return Err(snapshot.watch.check().await.err().unwrap_or(error).into());
+                }
+                (polled, _) => polled?,
+            }
         };
         let Events {
             mut records,
@@ -259,6 +279,7 @@ impl Capture {
             settings, reader, ..
         } = self;
         let mut offsets = settings.topics.take_offsets();
+        offsets.extend(settings.undo.take_offsets(&settings.prefix));
         if self.reported.as_ref() != Some(&reader.position) || self.origin.is_due(settings) {
             offsets.push(SourceOffset {
                 partition: partition(settings),
@@ -430,7 +451,7 @@ impl Reader {
         {
             let snapshot = Snapshot::open(
                 &self.login,
-                &mut replication,
+                (&mut replication, &mut self.queries),
                 settings,
                 &copied,
                 &mut self.captured_tables,
@@ -503,7 +524,12 @@ impl Reader {
             }
             (Some(snapshot), None) => {
                 let has_more = snapshot
-                    .poll(position, &mut self.captured_tables, events)
+                    .poll(
+                        &mut self.queries,
+                        position,
+                        &mut self.captured_tables,
+                        events,
+                    )
                     .await?;
                 self.snapshot.take_if(|_| position.copied.is_none());
                 return Ok(has_more && self.snapshot.is_some());

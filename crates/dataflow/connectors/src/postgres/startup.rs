@@ -9,6 +9,7 @@ use pgwire_replication::Lsn;
 use super::captured_tables::CapturedTables;
 use super::catalog::{self, SlotEntry};
 use super::error::{CaptureError, Gap, Result};
+use super::identity::Undo;
 use super::position::{Available, Copied, Position, ServerId, parse_lsn};
 use super::publication;
 use super::session::{Session, identifier, literal};
@@ -32,6 +33,10 @@ pub async fn prepare(
             .is_some_and(|it| it.system == server.system)
     });
     let mut created = of_server.map(|it| it.created.clone()).unwrap_or_default();
+    // The oids of another server mean other tables.
+    if of_server.is_none() && stored.as_ref().is_some_and(|it| it.server.is_some()) {
+        settings.undo.set(Undo::default());
+    }
     let resumed = match stored {
         Some(position) => {
             resume(replication, settings, position, available, captured_tables).await?

@@ -43,7 +43,9 @@ impl Upkeep {
         is_streaming: bool,
     ) -> Result<()> {
         let began = Instant::now();
-        let has_work = settings.owns_publication() || !settings.identities.is_empty();
+        let has_work = settings.owns_publication()
+            || !settings.identities.is_empty()
+            || !settings.undo.is_empty();
         if !has_work || self.next_check.is_some_and(|at| began < at) {
             return Ok(());
         }

@@ -1,7 +1,7 @@
 //! The statements that give each table the identity that it should have, and that take it back.
 //!
 //! Invariant: only an identity that [`Undo`] lists is ever reset. The list is the comment of the source's own publication, and changes in the
-//! transaction that sets the identity. So no crash separates the two.
+//! transaction that sets the identity. So no crash separates the two. A connector whose publication may be shared has the list in its offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,6 +50,10 @@ impl Step {
 }
 
 impl Undo {
+    pub fn is_empty(&self) -> bool {
+        self.replaced_identities.is_empty()
+    }
+
     /// The list after a step.
     pub fn after(&self, step: &Step) -> Self {
         let mut next = self.clone();
@@ -76,19 +80,24 @@ impl Undo {
 impl Survey<'_> {
     /// It leaves out the tables that are gone, and those that somebody has given another identity since.
     pub fn undo(&self) -> Undo {
-        if !self.settings.owns_publication() {
-            return Undo::default();
-        }
-        let comment = self.ours.comment.as_deref().unwrap_or_default();
-        let stored = serde_json::from_str::<Undo>(comment).ok();
-        let stored = stored.filter(|it| it.publication == self.ours.oid);
+        let (publication, stored) = match self.settings.owns_publication() {
+            true => {
+                let comment = self.ours.comment.as_deref().unwrap_or_default();
+                let stored = serde_json::from_str::<Undo>(comment).ok();
+                (
+                    self.ours.oid,
+                    stored.filter(|it| it.publication == self.ours.oid),
+                )
+            }
+            false => (0, Some(self.settings.undo.get())),
+        };
         let mut all = stored.unwrap_or_default().replaced_identities;
         let kept = self.tables.iter().filter_map(|table| {
             let replaced = all.remove(&table.oid)?;
             (replaced.new == table.identity).then_some((table.oid, replaced))
         });
         Undo {
-            publication: self.ours.oid,
+            publication,
             replaced_identities: kept.collect(),
         }
     }
@@ -121,11 +130,14 @@ impl Survey<'_> {
     }
 
     /// Takes back every identity that the source has set.
-    pub fn resets(&self) -> Vec<Step> {
-        let all = self.undo().replaced_identities;
+    pub fn resets(mut self) -> (Vec<Step>, Undo) {
+        // Nobody will create a publication that is missing now.
+        self.ours.needs_identity &= self.ours.oid != 0;
+        let undo = self.undo();
+        let all = &undo.replaced_identities;
         let tables = self.tables.iter().filter(|table| table.is_owned);
         let resets = tables.filter_map(|table| self.reset(table, all.get(&table.oid)?));
-        resets.collect()
+        (resets.collect(), undo)
     }
 
     /// The tables that must not be published yet, because they or a partition still wait for their identity.
