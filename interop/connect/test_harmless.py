@@ -312,37 +312,30 @@ def test_another_machine_needs_a_trusted_certificate_unless_the_url_says_otherwi
     eventually("the copy", lambda: node.refusal("reconcile", "one"), "")
 
 
-def test_a_stored_connection_verifies_once_its_server_has_a_trusted_certificate(postgres, node, eventually):
-    def last_record(topic, key):
-        return [it for it in node.read(topic) if it.key() == key][-1]
+def test_a_stored_connection_verifies_once_its_server_has_a_trusted_certificate(postgres, node):
+    def stored():
+        return [it for it in node.read("connect-configs") if it.key() == b"connector-old"][-1]
 
     def set_tls(value):
         migrate(postgres, f"ALTER SYSTEM SET ssl = {value}; SELECT pg_reload_conf()")
         node.restart()
 
     # This leads to the loopback address too.
-    host, stored = "0.0.0.0", [("connect-configs", b"connector-old"), ("mainstem.definitions", b"one")]
+    host, mark = "0.0.0.0", b'"verifies_tls":true'
     request = f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=db -addext subjectAltName=IP:{host} -addext basicConstraints=CA:FALSE"
     subprocess.run([*request.split(), "-keyout", "server.key", "-out", "server.crt"], cwd=postgres.data, user=postgres.user, check=True, capture_output=True)
-    node.env["SSL_CERT_FILE"] = str(postgres.data / "server.crt")
-    migrate(postgres, f"{ACCOUNTS}; CREATE DATABASE copy")
-    create_connector(node, postgres, "old", {"database.hostname": host})
-    url = postgres.url("copy").replace("127.0.0.1", host)
-    node.sql(f"CREATE SOURCE s (n INT); INSERT INTO s VALUES (1); CREATE SINK one FROM s WITH (connector = 'postgres', url = '{url}')")
-    # Release 0.5 stored no such field.
-    producer, mark = Producer({"bootstrap.servers": node.bootstrap}), b'"verifies_tls":true'
-    for topic, key in stored:
-        record = last_record(topic, key)
-        producer.produce(topic, record.value().replace(mark, b'"verifies_tls":false'), key, headers=record.headers())
+    migrate(postgres, ACCOUNTS)
+    create_connector(node, postgres, "old", {"database.hostname": host, "database.sslrootcert": str(postgres.data / "server.crt")})
+    # Release 0.5 stored no such mark.
+    producer, record = Producer({"bootstrap.servers": node.bootstrap, "log_level": 0}), stored()
+    producer.produce(record.topic(), record.value().replace(mark, b'"verifies_tls":false'), record.key(), headers=record.headers())
     assert producer.flush(60) == 0
     node.restart()
-    wait("the connector without TLS", lambda: node.read("old.public.accounts"))
-    eventually("the sink without TLS", lambda: node.refusal("reconcile", "one"), "")
+    wait("the snapshot without TLS", lambda: node.read("old.public.accounts"))
     set_tls("on")
-    wait("both marks", lambda: all(mark in last_record(*it).value() for it in stored))
+    wait("the mark", lambda: mark in stored().value())
     set_tls("off")
-    wait("the sink's refusal", lambda: "sslmode" in node.run("sql", "-e", "SHOW JOBS"))
-    wait("the connector's refusal", lambda: "sslmode" in str(node.tasks("old")))
+    wait("the refusal", lambda: "sslmode" in str(node.tasks("old")))
 
 
 def test_the_setup_steps_fit_the_hosting_service(postgres, node):

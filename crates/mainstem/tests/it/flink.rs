@@ -202,6 +202,7 @@ fn an_overtaken_view_stops_until_the_loss_is_confirmed() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let (url, flink) = (serve(shared.clone(), &runtime), || shared.lock().unwrap());
     let node = start(dir.path(), &url);
+    node.must("topic create s");
     let script = "CREATE SOURCE s (n INT); CREATE MATERIALIZED VIEW v WITH (engine = 'flink') AS SELECT n FROM s;
         PAUSE v; INSERT INTO s VALUES (1); INSERT INTO s VALUES (2)";
     assert_eq!(sql(&node, &[], script).code, Some(0));
