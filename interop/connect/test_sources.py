@@ -111,6 +111,25 @@ def test_a_changed_view_gets_a_renamed_column(postgres, node, eventually):
     eventually("the view", lambda: query(node, "SELECT name FROM top"), ([("Bob!",)], ""), seconds=60)
 
 
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_a_view_that_loses_a_column_keeps_its_last_right_rows(request, node, eventually, kind):
+    server = request.getfixturevalue(kind)
+    migrate(server, "CREATE TABLE a (id int PRIMARY KEY, price int); INSERT INTO a VALUES (1, 10), (2, 20)")
+    view = "MATERIALIZED VIEW total AS SELECT sum({}) AS n FROM shop.a"
+    node.sql(f"{source(server, kind)}; CREATE {view.format('price')}; CREATE MATERIALIZED VIEW other AS SELECT count(*) FROM shop.a")
+    eventually("the view", lambda: read(node, "SELECT * FROM total"), ([(30,)], ""))
+    node.restart()
+    migrate(server, "ALTER TABLE a RENAME COLUMN price TO cost; UPDATE a SET cost = cost + 1; INSERT INTO a VALUES (3, 5)")
+    eventually("the other view", lambda: read(node, "SELECT * FROM other")[0], [(3,)])
+    for _ in range(2):
+        wait("the stop", lambda: 'shop.a lacks "price"' in node.sql("SHOW JOBS"))
+        assert read(node, "SELECT * FROM total")[0] == [(30,)]
+        node.restart()
+    wait("the new name", lambda: not node.refusal("sql", "-e", "SELECT cost FROM shop.a"))
+    node.sql(f"CREATE OR REPLACE CONFIRMED {view.format('cost')}")
+    eventually("the new query", lambda: read(node, "SELECT * FROM total"), ([(37,)], ""))
+
+
 def test_the_statements_in_the_error_prepare_the_database(postgres, node):
     postgres.sql("CREATE ROLE app; CREATE USER reader PASSWORD 'secret'")
     postgres.sql('CREATE TABLE "Vote" ("Id" int PRIMARY KEY, "userId" numeric); ALTER TABLE "Vote" OWNER TO app')

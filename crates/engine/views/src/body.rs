@@ -1,5 +1,6 @@
 //! The computation of a view: records in, records out.
 
+mod lost_columns;
 mod read;
 mod tap;
 mod truncate;
@@ -46,6 +47,10 @@ pub enum BodyError {
         "the state was written by another query or version; go back to that version, or drop the view, delete its topic and create it again"
     )]
     OtherLayout,
+    #[error(
+        "{table} lacks {column:?} now, so the view keeps its last right rows; change its query with CREATE OR REPLACE. For SELECT *, or once the column is back, REBUILD it"
+    )]
+    LostColumn { table: String, column: String },
     /// The result of a step doesn't fit into its output.
     #[error("its result has more than {} MB", room >> 20)]
     TooLarge { room: usize },
@@ -91,6 +96,8 @@ pub struct ViewBody {
     origins: Vec<Vec<usize>>,
     /// True if this run began without a state, so its decoders have seen every record.
     is_from_start: bool,
+    /// When its definition was stored. `None` if it has none.
+    pub created_ms: Option<i64>,
     /// The warning, if this run has rounded nearly all digits of a value away.
     lost_digits: Option<&'static str>,
     /// `None` if the view runs without a cluster.
@@ -172,6 +179,7 @@ impl ViewBody {
             lineage,
             is_corrected,
             is_from_start: false,
+            created_ms: None,
             // The optimizer has computed the constants.
             lost_digits: digits::take_warning(),
             registry: None,
@@ -451,6 +459,7 @@ impl Body for ViewBody {
             _ => records,
         };
         let inputs = self.decode(records, state.threads, clock, output)?;
+        self.check_columns(state)?;
         let clocks = self.advance(records, clock);
         // Readers reject an event time that is long after the timestamp of its record.
         let time = match self.pipeline.uses_wall_clock() {

@@ -65,6 +65,14 @@ use writers::{AnyRecords, Writers};
 
 type Row<'a> = Vec<ScalarValue<'a>>;
 
+/// Whether the change events of a table have a column.
+pub(crate) struct ColumnPresence<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) was_seen: bool,
+    /// The timestamp of the newest event, if its schema lacks the column.
+    pub(crate) absent_at: Option<i64>,
+}
+
 /// Gathers rows into batches.
 #[derive(Debug)]
 pub struct RowDecoder {
@@ -280,6 +288,27 @@ impl RowDecoder {
         let used = inputs.as_deref().unwrap_or(used);
         let doubt = self.doubts.of_absent(&self.schema, used, is_from_start);
         Some((self.schema.topic.clone(), doubt))
+    }
+
+    /// What the change events so far say about the columns in `used`.
+    pub(crate) fn presence(&self, used: &[usize]) -> Vec<ColumnPresence<'_>> {
+        if !self.schema.format.is_debezium() {
+            return Vec::new();
+        }
+        let inputs = self.computer.as_ref().map(|it| it.inputs(used));
+        let found = inputs.as_deref().unwrap_or(used).iter().filter_map(|at| {
+            let origin = self
+                .doubts
+                .newest()
+                .get(*at)
+                .filter(|it| it.header.is_none())?;
+            Some(ColumnPresence {
+                name: &self.schema.columns[*at].name,
+                was_seen: self.doubts.is_seen(*at),
+                absent_at: self.doubts.newest_at().filter(|_| origin.is_absent),
+            })
+        });
+        found.collect()
     }
 
     /// [`Self::doubts`] for all columns.

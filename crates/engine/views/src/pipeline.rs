@@ -21,6 +21,8 @@ use crate::stage::{
 
 /// The key of the state's entry that has the layout of all others.
 pub(crate) const LAYOUT: [u8; 3] = [codec::VERSION, 0xFF, 0xFF];
+/// The start of the keys that say which columns of a captured table the view has read.
+pub(crate) const SEEN_COLUMNS: [u8; 3] = [codec::VERSION, 0xFF, 0xFE];
 
 /// A topic that the query reads.
 pub struct QueryInput {
@@ -136,6 +138,7 @@ impl StagePipeline {
                 let is_readable = old.can_read(&String::from_utf8_lossy(entry.1));
                 is_readable.then_some(None).ok_or(Corrupt)
             }
+            Some(_) if entry.0.starts_with(&SEEN_COLUMNS) => Ok(None),
             Some(((own, _), (old, _))) => own.converted(old, entry),
             None => Err(Corrupt),
         }

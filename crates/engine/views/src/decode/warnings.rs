@@ -97,6 +97,11 @@ impl DecodeWarnings {
         self.newest.as_ref().map_or(&[], |(_, it)| it.origins())
     }
 
+    /// The timestamp of the newest row.
+    pub(super) fn newest_at(&self) -> Option<i64> {
+        self.newest.as_ref().map(|it| it.0)
+    }
+
     pub(super) fn note_seen(&mut self, column: usize) {
         self.is_seen[column] = true;
     }

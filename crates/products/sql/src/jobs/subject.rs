@@ -57,6 +57,7 @@ impl Subject {
             (view.edition, view.surroundings.has_raw_keys) = (query.edition, query.has_raw_keys);
         }
         view.stores_sources = definition.stores_sources();
+        view.surroundings.created_ms = Some((definition.number / 1000).cast_signed());
         for input in &definition.reads {
             let tables = catalog
                 .origin_rows(input)

@@ -85,6 +85,8 @@ pub(crate) struct Surroundings {
     pub(crate) guessed: BTreeSet<String>,
     /// See `QueryDetails::has_raw_keys`.
     pub(crate) has_raw_keys: bool,
+    /// See [`ViewBody::created_ms`].
+    pub(crate) created_ms: Option<i64>,
     /// For a next version: the topic that will get its rows, and the topics of the replacement, which no ACL of its owner covers.
     pub(crate) beside: Option<(String, Vec<String>)>,
     /// `None` if it commits alone, under its own id.
@@ -354,6 +356,7 @@ impl View {
             origins,
             guessed,
             has_raw_keys,
+            created_ms,
             beside,
             group,
         } = &self.surroundings;
@@ -377,6 +380,7 @@ impl View {
             body.wait_for(upstream);
             body.set_guessed(guessed, outgrowth.as_ref());
             body.set_raw_keys(*has_raw_keys);
+            body.created_ms = *created_ms;
             body.headers = self
                 .into
                 .as_ref()
