@@ -13,6 +13,7 @@
 //! Each view is a [`Member`] with its own thread, state and status. The [`driver`] holds the group's transactional id. It reads the inputs into the
 //! [`cache`], and divides them into epochs. The [`schedule`] decides which member computes next. A member hands its records to the driver, and
 //! its dependents get them from the cache before they are committed. After any failure of the driver, all members restart from their last commit.
+//! A member whose topic refuses records stays out until that is over, so it holds back only its dependents.
 
 mod cache;
 mod driver;
@@ -49,7 +50,7 @@ pub enum ExpectedState {
     Runs,
     /// All views with this number stop after one common epoch, and their commit points say so.
     Ends(u64),
-    /// Its dependents go on with what it has written.
+    /// A replacement has stopped it. Its dependents go on with what it has written.
     Stopped,
 }
 
@@ -66,6 +67,8 @@ struct Shared {
     board: Mutex<Board>,
     /// Wakes the driver.
     news: Notify,
+    /// Ends the driver's wait for a commit. See [`Board::refusal`].
+    refused: Notify,
 }
 
 /// The state of a group.
@@ -94,6 +97,8 @@ struct Board {
     topics: BTreeMap<Str, LogTopic>,
     /// Outputs that somebody else writes to. Their dependents read them from the log.
     contested: BTreeSet<Str>,
+    /// Set if a member has found why the open commit can't end.
+    refusal: Option<LogError>,
     /// Until when the owner's quota holds back the next commit.
     throttled_until: i64,
     /// See [`crate::points::Gate::doubt`].
@@ -121,6 +126,7 @@ impl JobGroup {
             commit_pause,
             board: Mutex::default(),
             news: Notify::new(),
+            refused: Notify::new(),
         }))
     }
 
@@ -154,7 +160,10 @@ impl Board {
     /// Ends the starts of all members. One whose topic has caused the error gets it, and may fail for good. The others retry.
     fn fail(&mut self, error: &LogError) {
         let culprit = error.topic();
-        let is_of_write = matches!(error, LogError::Write(_) | LogError::NoOutput { .. });
+        let is_of_write = matches!(
+            error,
+            LogError::Write(_) | LogError::NoOutput { .. } | LogError::Unwritable { .. }
+        );
         let is_blamed = |own_membership: &GroupMembership| {
             culprit.is_some_and(|it| {
                 own_membership.written.contains(it)
@@ -178,7 +187,7 @@ impl Board {
 
     /// Drops everything that depends on the claim.
     fn reset(&mut self) {
-        self.is_claimed = false;
+        (self.is_claimed, self.refusal) = (false, None);
         self.joining.clear();
         self.queue.clear();
         self.committing.clear();

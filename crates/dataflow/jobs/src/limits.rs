@@ -114,10 +114,12 @@ pub const FULL_POINT_AGE: Duration = Duration::from_secs(60);
 pub const ANNOUNCEMENT_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 /// How long a reader waits for the point of visible records. After that, it checks whether somebody else has written them.
 pub const POINT_WAIT: Duration = Duration::from_secs(1);
-/// How long a reader waits for a point that fits all of its topics. After that, it reads on and warns.
+/// How long a reader waits for a point that fits all of its topics. After that, it reports whom it waits for, or reads on if that writer is gone.
 pub const COMMON_POINT_WAIT: Duration = Duration::from_secs(30);
-/// The same if a writer has gone silent in the middle of a large transaction.
-pub const PARTIAL_WAIT: Duration = Duration::from_secs(300);
+/// How long it tries to reach a point whose records the log may have lost.
+pub const LOST_POINT_WAIT: Duration = Duration::from_secs(300);
+/// A view that waits this long for its group measures its lag itself, and looks for a topic that refuses the commit. It repeats that.
+pub const STALL_LOOK: Duration = Duration::from_secs(2);
 /// Open problems that a job remembers, and so doesn't log again.
 pub const OPEN_PROBLEMS: usize = 16;
 /// The shortest and the longest wait before a task starts again, or a worker connects again.

@@ -57,8 +57,8 @@ impl LogTopic {
 
 /// A log, as the only worker of a job sees it.
 ///
-/// After an error, the job calls `claim` and starts from there. Callers may stop waiting for `poll`, `rest` and `sleep` at any point. No other future
-/// may be dropped, unless `claim` comes next.
+/// After an error, the job calls `claim` and starts from there. Callers may stop waiting for `poll`, `rest`, `sleep` and lookups at any point. No other
+/// future may be dropped, unless `claim` comes next.
 pub trait JobLog {
     /// The time in milliseconds since 1970.
     fn now(&self) -> i64;
@@ -98,6 +98,11 @@ pub trait JobLog {
         &mut self,
         places: &[TopicPartition],
     ) -> impl Future<Output = Result<PartitionOffsets, LogError>>;
+
+    /// Those of the topics whose metadata shows that they take no records now. It needs no claim.
+    fn unwritable(&mut self, _topics: &[Str]) -> impl Future<Output = Result<Vec<Str>, LogError>> {
+        async { Ok(Vec::new()) }
+    }
 
     /// True if the topic still gets its records from another cluster.
     fn is_mirror(&mut self, _topic: &Str) -> impl Future<Output = Result<bool, LogError>> {

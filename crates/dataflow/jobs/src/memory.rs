@@ -8,7 +8,7 @@ mod client;
 mod faults;
 mod partition;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -64,6 +64,8 @@ struct Contents {
     claims: BTreeMap<Str, u64>,
     groups: BTreeMap<Str, BTreeMap<TopicPartition, i64>>,
     is_throttled: bool,
+    /// The topics that take no records.
+    refusing: BTreeSet<Str>,
     points: watch::Sender<PointIndex>,
 }
 
@@ -87,6 +89,7 @@ impl Default for MemoryLog {
             claims: BTreeMap::new(),
             groups: BTreeMap::new(),
             is_throttled: false,
+            refusing: BTreeSet::new(),
             points: watch::Sender::default(),
         };
         Self {
@@ -163,6 +166,22 @@ impl MemoryLog {
         if let Some(topic) = self.contents().topics.get_mut(topic) {
             topic.partitions.iter_mut().for_each(Partition::compact);
         }
+    }
+
+    /// Leaves every reader with only the last entry of each commit point, as a process has them that starts after compaction.
+    pub fn compact_points(&self) {
+        self.contents()
+            .points
+            .send_modify(|index| *index = index.compacted());
+    }
+
+    /// Makes every commit wait that has a record for this topic, or ends that.
+    pub fn refuse(&self, topic: &str, refuses: bool) {
+        let refusing = &mut self.contents().refusing;
+        match refuses {
+            true => refusing.insert(topic.into()),
+            false => refusing.remove(topic),
+        };
     }
 
     /// The committed offsets of a consumer group.

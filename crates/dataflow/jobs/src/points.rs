@@ -6,6 +6,7 @@
 //!
 //! Points are written without a transaction, to one topic for all writers. These rules make that safe:
 //! - A writer announces a topic before it commits the first record there, and marks it as partial before it commits part of an epoch.
+//! - An entry without a version repeats the last whole one, also that of an earlier run, because compaction removes all other entries.
 //! - It publishes the point of a commit before it sends the records of the next one.
 //!
 //! So a point can only be late or lost, and a reader then stays at the previous one.
@@ -16,6 +17,9 @@
 mod gate;
 mod writer;
 
-pub use crate::log::points::{CommitPointEntry, PointIndex, Points, TopicVersion, Track, notes};
+pub use crate::log::points::{
+    Accuracy, CommitPointEntry, PointIndex, Points, TopicVersion, Track, notes,
+};
 pub use gate::Gate;
+pub(crate) use gate::waits_for_view;
 pub use writer::PointWriter;

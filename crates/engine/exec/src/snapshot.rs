@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use mainstem_client::{ClientError, Cluster, ClusterOptions, OffsetSpec, SharedConnections, when};
+use mainstem_client::{ClientError, Cluster, ClusterOptions, OffsetSpec, SharedConnections};
 use mainstem_jobs::limits::POINT_WAIT;
-use mainstem_jobs::points::{PointIndex, Points, TopicVersion};
+use mainstem_jobs::points::{Accuracy, PointIndex, Points, TopicVersion};
 use mainstem_jobs::{LogTopic, PartitionOffsets};
 use mainstem_protocol::Str;
 use mainstem_stdx::lock;
@@ -43,8 +43,10 @@ pub enum WriterRole {
 #[derive(Debug, Default)]
 pub struct QuerySnapshot {
     cuts: BTreeMap<Str, TopicEnd>,
-    /// Set if the ends may not fit together.
+    /// Set if the ends are old, or may not fit together.
     pub warning: Option<String>,
+    /// True if they don't fit together, because a view is behind.
+    pub is_apart: bool,
     /// Has all notes that were published before the query.
     pub points: Option<watch::Receiver<PointIndex>>,
 }
@@ -65,8 +67,8 @@ pub struct TopicEnd {
 enum NoSnapshotReason {
     #[error("topic {topic} is behind or stands still; see SHOW JOBS")]
     Behind { topic: Str },
-    #[error("topic {topic} has only a part of a large transaction, and its writer is silent")]
-    SilentWriter { topic: Str },
+    #[error("topic {topic} has only a part of a large transaction, and its writer was deleted")]
+    GoneWriter { topic: Str },
     #[error("topic {topic} has an open transaction, or has lost records")]
     Unstable { topic: Str },
     #[error("the commit points can't be read: {cause}")]
@@ -87,7 +89,7 @@ impl QuerySnapshot {
                 Ok(points) => (points, None),
                 Err(cause) => (watch::channel(PointIndex::default()).1, Some(cause)),
             };
-            let mut search = Search::new(roles, topics, &points.borrow(), when::now_ms());
+            let mut search = Search::new(roles, topics, &points.borrow());
             let found = match unreadable {
                 // Without a view, the topics probably have no points.
                 Some(cause) if search.relates_views() => {
@@ -98,6 +100,22 @@ impl QuerySnapshot {
                     None => continue,
                 },
             };
+            let mut age = None;
+            let found = match found {
+                Err(behind @ NoSnapshotReason::Behind { .. }) => {
+                    match search.choose_older(&points.borrow()) {
+                        Some(older) => {
+                            age = Some(format!(
+                                "the rows are from an earlier moment, because {behind}"
+                            ));
+                            Ok(older)
+                        }
+                        None => Err(behind),
+                    }
+                }
+                found => found,
+            };
+            let is_apart = matches!(found, Err(NoSnapshotReason::Behind { .. }));
             let (chosen, doubt) = match found {
                 Ok(chosen) => (chosen, search.abandoned()),
                 // A single topic has only whole transactions at its stable ends.
@@ -106,25 +124,13 @@ impl QuerySnapshot {
                 }
                 Err(doubt) => (PartitionOffsets::new(), Some(doubt)),
             };
-            let cut = |topic: &LogTopic| {
-                let end_of = |(place, end)| {
-                    let end = chosen.get(&place).copied().unwrap_or(end);
-                    (place, end)
-                };
-                let ends = topic.ends().map(end_of).collect::<BTreeMap<_, _>>();
-                let is_newest = topic.ends().all(|(place, end)| ends[&place] >= end);
-                let has_point = topic.places().any(|it| chosen.contains_key(&it));
-                TopicEnd {
-                    topic: topic.clone(),
-                    ends,
-                    points: has_point.then(|| points.clone()),
-                    newest_at: is_newest.then_some(began),
-                }
-            };
+            let cut = |topic| TopicEnd::new(topic, &chosen, (&points, began));
             return Ok(Self {
                 cuts: (search.topics().map(|it| (it.name.clone(), cut(it)))).collect(),
                 warning: doubt
-                    .map(|it| format!("the rows may be from different moments, because {it}")),
+                    .map(|it| format!("the rows may be from different moments, because {it}"))
+                    .or(age),
+                is_apart,
                 points: Some(points),
             });
         }
@@ -142,6 +148,27 @@ impl QuerySnapshot {
 }
 
 impl TopicEnd {
+    /// A partition that `chosen` lacks ends where it did when the query `began`.
+    fn new(
+        topic: &LogTopic,
+        chosen: &PartitionOffsets,
+        (points, began): (&watch::Receiver<PointIndex>, Instant),
+    ) -> Self {
+        let end_of = |(place, end)| {
+            let end = chosen.get(&place).copied().unwrap_or(end);
+            (place, end)
+        };
+        let ends = topic.ends().map(end_of).collect::<BTreeMap<_, _>>();
+        let is_newest = topic.ends().all(|(place, end)| ends[&place] >= end);
+        let has_point = topic.places().any(|it| chosen.contains_key(&it));
+        Self {
+            topic: topic.clone(),
+            ends,
+            points: has_point.then(|| points.clone()),
+            newest_at: is_newest.then_some(began),
+        }
+    }
+
     pub(crate) fn is_point(&self) -> bool {
         self.points.is_some()
     }
@@ -189,7 +216,9 @@ impl TopicEnd {
             let mut versions = PointIndex::common(&tracks).map(|it| it[0]);
             let is_read =
                 |it: &&TopicVersion| covers(&self.ends, &it.ends_of(&self.topic).collect());
-            versions.find(is_read).is_some_and(|it| !it.is_exact)
+            versions
+                .find(is_read)
+                .is_some_and(|it| it.accuracy == Accuracy::Inexact)
         })
     }
 

@@ -325,6 +325,28 @@ impl Cluster {
         Ok(found)
     }
 
+    /// Those of the topics with a partition that refuses records with `acks=all`: it has no leader, or too few in-sync replicas.
+    pub async fn unwritable(&self, names: &[Str]) -> Result<Vec<Str>, ClientError> {
+        let mut unwritable = Vec::new();
+        for topic in self.find_topics(names).await? {
+            let partitions = topic.partitions.iter();
+            let shrunk = partitions
+                .clone()
+                .filter(|it| it.isr.len() < it.replicas.len());
+            let mut refuses = partitions.clone().any(|it| it.leader < 0);
+            if let Some(least) = shrunk.map(|it| it.isr.len()).min().filter(|_| !refuses) {
+                let configs = self.topic_config(&topic.name).await?;
+                let found = configs
+                    .iter()
+                    .find(|(name, ..)| name == "min.insync.replicas");
+                refuses =
+                    found.is_some_and(|(_, value, _)| value.parse().is_ok_and(|it| least < it));
+            }
+            unwritable.extend(refuses.then(|| Str::from(topic.name)));
+        }
+        Ok(unwritable)
+    }
+
     /// A topic's configuration: name, value, and whether it is the default.
     pub async fn topic_config(
         &self,

@@ -39,3 +39,6 @@ pub use error_code::ErrorCode;
 pub use generated::ApiKey;
 pub use str::Str;
 pub use uuid::{Uuid, UuidError};
+
+/// The start of the transactional ids of groups of views. Their claim doesn't wait for a partition that refuses a marker.
+pub const VIEW_GROUP_PREFIX: &str = "mainstem.group:";

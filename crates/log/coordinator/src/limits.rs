@@ -77,3 +77,5 @@ pub const STANDBY_ROUNDS_MAX: usize = 16;
 
 /// No record this far after a share-partition's start offset is delivered, even if its batch begins inside the group's window.
 pub const IN_FLIGHT_OFFSETS_MAX: i64 = 20_000;
+/// After markers have been pending for this long, a group of views can claim its transactional id anyway.
+pub(crate) const STUCK_MARKERS_MS: i64 = 2_000;

@@ -10,6 +10,7 @@
 //! The behaviour is that of `TransactionCoordinator` in Apache Kafka 4.4. One case is missing: Kafka rejects requests while it appends a
 //! record (CONCURRENT_TRANSACTIONS). A [`Shard`](crate::Shard) applies records at once and holds back the replies instead.
 
+mod aside;
 mod describe;
 mod end;
 mod init;

@@ -16,6 +16,7 @@ use mainstem_sql::{Cells, Files, Session, StatementResult, background, parse};
 use crate::node::Node;
 
 const NO_SNAPSHOT: &str = "may be from different moments";
+const OLD_SNAPSHOT: &str = "are from an earlier moment";
 const MAX_WAIT: Duration = Duration::from_secs(120);
 
 /// What a statement has returned.
@@ -181,20 +182,21 @@ impl Scene {
     }
 }
 
-/// A name, new entries, the tables, their values, and whether the query warns. Each topic has four versions of one row, so its value is the
+/// A name, new entries, the tables, their values, and whether they are old. Each topic has four versions of one row, so its value is the
 /// end at which the query has read it.
 #[rustfmt::skip]
-const CASES: [(&str, &str, &str, &str, bool); 11] = [
+const CASES: [(&str, &str, &str, &str, bool); 12] = [
     ("no points", "", "v x", "4 4", false),
     ("a first backfill", "a v p, a w p", "v w", "4 4", false),
     ("a large transaction", "b x p 1 - 2, b y p 1 - 1", "x y", "2 1", false),
-    ("a join with itself", "", "x x", "2 2", false),
+    ("its writer has restarted", "r x p@0,0,7,-,3, r y p@0,0,7,-,2", "x y", "3 2", false),
+    ("a join with itself", "", "x x", "3 3", false),
     ("other producers", "c x - 1 - 2, c y - 1 - 3", "x y", "4 4", false),
     ("one topic of theirs", "", "x", "4", false),
     ("a slow view", "d v p 1 - 1, d w p 1 1 1, d v p 2 - 3, d w p 2 2 2", "v w", "3 2", false),
     ("a view and its input", "e v p 1 - 3, e x i 1 - 4", "v x", "3 4", false),
     ("a view over a source", "f x p 1 - 2, f y p 1 - 1, g x i 1 - 2, g v p 1 - 3", "v y", "3 1", false),
-    ("the source moves on", "f x p 2 - 3, f y p 2 - 2", "v y", "4 4", true),
+    ("the source moves on", "f x p 2 - 3, f y p 2 - 2", "v y", "3 1", true),
     ("the view follows", "g x i 2 - 3, g v - 2 - 4", "v y", "4 2", false),
 ];
 
@@ -212,8 +214,9 @@ fn a_query_stops_where_the_points_agree() {
         for (what, entries, tables, wanted, warns) in CASES {
             scene.publish(entries).await;
             for answer in scene.read(tables).await {
-                let found = (&*answer.values, answer.warnings.contains(NO_SNAPSHOT));
+                let found = (&*answer.values, answer.warnings.contains(OLD_SNAPSHOT));
                 assert_eq!(found, (wanted, warns), "{what}: {answer:?}");
+                assert!(!answer.warnings.contains(NO_SNAPSHOT), "{what}: {answer:?}");
             }
         }
     });

@@ -51,20 +51,24 @@ impl Capture {
 
     /// The task's entries that have a note.
     pub(crate) async fn drifts(&self) -> Vec<(Str, CommitPointEntry)> {
-        self.noted(&self.writer).await
+        self.entries(&self.writer, |it| it.note.is_some()).await
     }
 
-    fn noted<'a>(&'a self, writer: &'a str) -> BoxFuture<'a, Vec<(Str, CommitPointEntry)>> {
+    fn entries<'a>(
+        &'a self,
+        writer: &'a str,
+        is_wanted: fn(&CommitPointEntry) -> bool,
+    ) -> BoxFuture<'a, Vec<(Str, CommitPointEntry)>> {
         Box::pin(async move {
             if let Err(error) = self.points.sync().await {
                 tracing::warn!(connector = self.name, %error, "can't read the notes about its topics");
             }
             let index = self.points.index();
             let index = index.borrow();
-            let noted = index
-                .topics_of(writer)
-                .filter(|it| it.1.entry.note.is_some());
-            noted.map(|it| (it.0.clone(), it.1.entry.clone())).collect()
+            let wanted = index.topics_of(writer).filter(|it| is_wanted(&it.1.entry));
+            wanted
+                .map(|it| (it.0.clone(), it.1.entry.clone()))
+                .collect()
         })
     }
 
@@ -88,12 +92,16 @@ impl Capture {
                 return;
             }
             if let Some(old) = before {
-                let mut snapshots = old.noted(notes::SNAPSHOTS).await;
+                let mut snapshots = old.entries(notes::SNAPSHOTS, |it| it.note.is_some()).await;
                 snapshots.retain(|(_, entry)| entry.note.as_deref() == Some(&old.name));
-                for (writer, mut ended) in [
-                    (notes::SNAPSHOTS, snapshots),
-                    (&old.writer, old.drifts().await),
-                ] {
+                let mut left = old
+                    .entries(&old.writer, |it| it.note.is_some() || it.is_partial)
+                    .await;
+                for (_, entry) in left.iter_mut().filter(|it| it.1.is_partial) {
+                    // Readers ignore an earlier run, so a task that is still stopping can't take this back.
+                    (entry.run, entry.is_gone) = (entry.run + 1, true);
+                }
+                for (writer, mut ended) in [(notes::SNAPSHOTS, snapshots), (&old.writer, left)] {
                     for (_, entry) in &mut ended {
                         entry.note = None;
                     }

@@ -81,6 +81,7 @@ impl JobGroup {
             board
                 .schedule
                 .recall_endings(&index.topics_of(&self.0.id).collect());
+            (board.schedule).recall_partial(index.partial_topics().cloned().collect());
             board.is_claimed = true;
             board.wake_all();
         });

@@ -4,6 +4,7 @@
 
 mod log;
 mod read;
+mod stall;
 mod write;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_client::Epochs;
-use mainstem_problem::{Problem, ProblemKind, Subject};
+use mainstem_problem::Problem;
 use mainstem_protocol::Str;
 use tokio::sync::Notify;
 
@@ -23,6 +24,7 @@ use crate::body::write_buffer::WriteBuffer;
 use crate::job::Job;
 use crate::limits::{OFFSETS_INTERVAL, OFFSETS_INTERVAL_EACH};
 use crate::log::{JobLog, LogError, LogTopic, PartitionOffsets, TopicPartition};
+use crate::points::waits_for_view;
 use crate::status::{Gauges, JobStatus};
 use crate::task::inputs::Inputs;
 
@@ -172,6 +174,7 @@ impl<'a, L: JobLog> Member<'a, L> {
     /// Takes the membership from any earlier start of the job, and waits until the driver has claimed the group's id.
     async fn take_membership(&mut self) -> Result<(), LogError> {
         self.leave();
+        self.check_writable().await?;
         self.written.clear();
         let (job, is_alone) = (&self.job.name, self.group_id().is_none());
         self.ticket = self.group.change(|board| {
@@ -193,24 +196,14 @@ impl<'a, L: JobLog> Member<'a, L> {
         self.group.0.news.notify_one();
         let is_ready =
             |board: &Board| board.is_claimed && !board.wants_claim && !board.has_submission(job);
-        self.wait_until(is_ready).await?;
+        self.await_group(&is_ready).await?;
         self.commits_with_group = is_alone;
         Ok(())
     }
 
     /// Changes the group's state, unless this start of the job has ended.
     fn change<T>(&self, change: impl FnOnce(&mut Board) -> T) -> Result<T, LogError> {
-        self.group.change(|board| {
-            let own_membership = board
-                .own_memberships
-                .get(&self.job.name)
-                .filter(|it| it.ticket == self.ticket);
-            match own_membership.map(|it| it.failure.clone()) {
-                None => Err(LogError::Fenced { id: self.job.id() }),
-                Some(Some(failure)) => Err(failure),
-                Some(None) => Ok(change(board)),
-            }
-        })
+        self.group.change_for((self.job, self.ticket), change)
     }
 
     /// The same, and wakes the driver.
@@ -275,7 +268,7 @@ impl<'a, L: JobLog> Member<'a, L> {
         Ok(())
     }
 
-    /// Lets the dependents go on without this job, which lacks an input topic.
+    /// Tells the dependents that this job lacks an input topic.
     pub(crate) fn note_blocked(&self) {
         if let Some(output) = &self.output {
             self.group
@@ -388,10 +381,7 @@ impl<'a, L: JobLog> Member<'a, L> {
     pub(crate) fn doubt(&self) -> Option<Problem> {
         let board = self.group.board();
         let blocker = board.schedule.blocker(&self.job.name);
-        let waits = blocker.map(|topic| {
-            let cause = format!("it waits for the view that writes topic {topic}");
-            Problem::new(ProblemKind::WaitsForView, cause).about(Subject::topic(topic))
-        });
+        let waits = blocker.map(|topic| waits_for_view(topic));
         waits.or_else(|| board.doubt.clone())
     }
 
@@ -416,6 +406,27 @@ impl<'a, L: JobLog> Member<'a, L> {
                 positions,
                 is_exact: reading.is_at_goal(),
             },
+        })
+    }
+}
+
+impl JobGroup {
+    /// Changes the group's state, unless the start of the job with this ticket has ended.
+    fn change_for<T>(
+        &self,
+        (job, ticket): (&Job, u64),
+        change: impl FnOnce(&mut Board) -> T,
+    ) -> Result<T, LogError> {
+        self.change(|board| {
+            let own_membership = board
+                .own_memberships
+                .get(&job.name)
+                .filter(|it| it.ticket == ticket);
+            match own_membership.map(|it| it.failure.clone()) {
+                None => Err(LogError::Fenced { id: job.id() }),
+                Some(Some(failure)) => Err(failure),
+                Some(None) => Ok(change(board)),
+            }
         })
     }
 }

@@ -5,10 +5,13 @@
 //! is busy with 4. It does 7 next, even if epoch 9 exists by then, and `balances` gets the ends that both topics had at 7.
 //!
 //! Every view also stops at the checkpoints, so that a query finds an epoch that slow views have in common.
+//!
+//! A view that is paused or has failed stays at an old epoch. Views with only that input follow it there, and the [`standstill`] stops all others.
 
 mod ending;
 mod membership;
 mod outputs;
+mod standstill;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +22,7 @@ pub(super) use self::outputs::Outputs;
 use super::{ExpectedState, Roster};
 use crate::limits::CHECKPOINT_STOPS;
 use crate::log::{LogTopic, PartitionOffsets, TopicPartition};
-use crate::points::TopicVersion;
+use crate::points::{Accuracy, TopicVersion};
 
 /// A job that has its state, and wants turns.
 #[derive(Debug)]
@@ -38,7 +41,7 @@ pub(super) struct Stop {
     pub(super) goal: PartitionOffsets,
     /// The inputs whose views haven't computed the epoch yet.
     awaited: BTreeSet<Str>,
-    is_exact: bool,
+    accuracy: Accuracy,
 }
 
 /// How a turn has ended.
@@ -67,7 +70,10 @@ enum Activity {
     Idle,
     /// It has its turn, from its wake-up until its last commit.
     Working,
+    /// It still completes the epochs in which it has nothing to read.
     Paused,
+    /// It is paused, and has missed an epoch.
+    Behind,
     /// It has left. The node stays for its commit points.
     Gone,
 }
@@ -84,8 +90,8 @@ struct Node {
     /// The partitions that it doesn't read now.
     held: BTreeSet<TopicPartition>,
     stops: BTreeMap<u64, Stop>,
-    /// The last epoch that dependents can read, and whether it is exact. It may not be committed yet.
-    offered: Option<(u64, bool)>,
+    /// The last epoch that dependents can read, and how well it matches. It may not be committed yet.
+    offered: Option<(u64, Accuracy)>,
     /// The last committed epoch.
     done: Option<u64>,
     /// It computes no epoch after this one. See [`ExpectedState::Ends`].
@@ -104,9 +110,11 @@ enum Source<'a> {
     /// From outside the group.
     Log,
     View(&'a Str),
-    /// From a view that stands still. Its dependents go on with what it has written.
+    /// From a view that has no rows, because it lacks an input topic, or that a replacement has stopped. Its dependents go on.
+    Idle,
+    /// From a view that is paused, or has lost an input topic.
     Stalled,
-    /// From a view that starts or has failed. Its dependents wait.
+    /// From a view that starts or has failed. Its dependents wait, at least until it is overdue.
     Absent,
 }
 
@@ -127,6 +135,8 @@ pub(super) struct Schedule {
     blocked: BTreeSet<Str>,
     /// The outputs of views that have been gone for long, and aren't starting.
     overdue: BTreeSet<Str>,
+    /// The outputs that an earlier run has left with a part of an epoch, until their views join.
+    left_partial: BTreeSet<Str>,
     /// The jobs whose records the next commit should have.
     awaited: BTreeSet<Str>,
     /// Offsets that the next cut must include.
@@ -153,7 +163,7 @@ impl Schedule {
         for job in Vec::from_iter(self.nodes.keys().cloned()) {
             let node = &self.nodes[&job];
             match node.activity {
-                Activity::Paused | Activity::Gone => self.record_standstill(&job),
+                Activity::Behind | Activity::Gone => self.record_standstill(&job),
                 _ if is_checkpoint && node.stops.len() < CHECKPOINT_STOPS => drop(self.aim(&job)),
                 _ => {}
             }
@@ -168,7 +178,7 @@ impl Schedule {
             let Some(node) = self
                 .nodes
                 .get(&job)
-                .filter(|it| it.activity == Activity::Idle)
+                .filter(|it| matches!(it.activity, Activity::Idle | Activity::Paused))
             else {
                 continue;
             };
@@ -186,8 +196,17 @@ impl Schedule {
             };
             let is_behind =
                 |(place, end): (&TopicPartition, &i64)| node.positions.get(place) < Some(end);
-            if !node.needs_turn && !stop.goal.iter().any(is_behind) {
+            let is_paused = node.activity == Activity::Paused;
+            let has_work = if is_paused {
+                node.is_partial
+            } else {
+                node.needs_turn
+            };
+            if !has_work && !stop.goal.iter().any(is_behind) {
                 self.complete(&job, true, true);
+                continue;
+            } else if is_paused {
+                self.halt(&job, Activity::Behind);
                 continue;
             }
             (node.activity, node.needs_turn) = (Activity::Working, false);
@@ -233,10 +252,13 @@ impl Schedule {
                     ends.into_iter()
                         .all(|(place, end)| node.least.get(&place) <= Some(&end))
                 }),
-                Source::View(writer) => self.can_reach(writer, needed),
-                Source::Stalled => true,
-                // With one input, there is nothing else to be consistent with.
-                Source::Absent => node.inputs.len() == 1 && self.overdue.contains(topic),
+                Source::View(writer) => {
+                    let is_stale =
+                        self.nodes[writer].offered == Some((self.epoch, Accuracy::Stale));
+                    !(is_stale && node.is_join()) && self.can_reach(writer, needed)
+                }
+                Source::Idle => true,
+                Source::Stalled | Source::Absent => self.can_follow(node, topic),
             })
     }
 
@@ -245,25 +267,26 @@ impl Schedule {
             epoch: self.epoch,
             goal: PartitionOffsets::new(),
             awaited: BTreeSet::new(),
-            is_exact: true,
+            accuracy: Accuracy::Exact,
         };
         for topic in &node.inputs {
-            let is_exact = match self.source(topic) {
+            let accuracy = match self.source(topic) {
                 Source::Log => {
                     stop.goal
                         .extend(places(topic, self.cut[topic].1.iter().copied()));
                     continue;
                 }
                 Source::View(writer) => match self.nodes[writer].offered {
-                    Some((epoch, is_exact)) if epoch == self.epoch => is_exact,
+                    Some((epoch, accuracy)) if epoch == self.epoch => accuracy,
                     _ => {
                         stop.awaited.insert(topic.clone());
                         continue;
                     }
                 },
-                Source::Stalled | Source::Absent => false,
+                Source::Idle => Accuracy::Inexact,
+                Source::Stalled | Source::Absent => Accuracy::Stale,
             };
-            stop.is_exact &= is_exact;
+            stop.accuracy = stop.accuracy.max(accuracy);
             stop.goal
                 .extend(places(topic, self.outputs.readable(topic)));
         }
@@ -328,11 +351,19 @@ impl Schedule {
         let Some(stop) = node.stops.values().next() else {
             return;
         };
-        let (epoch, is_exact) = (stop.epoch, is_exact && stop.is_exact);
-        node.offered = Some((epoch, is_exact));
+        let own = if is_exact {
+            Accuracy::Exact
+        } else {
+            Accuracy::Inexact
+        };
+        let (epoch, accuracy) = (stop.epoch, stop.accuracy.max(own));
+        node.offered = Some((epoch, accuracy));
         let Some(output) = node.output.clone() else {
             return;
         };
+        if accuracy == Accuracy::Stale {
+            self.hold_joins(&output, epoch);
+        }
         for reader in self.readers.get(&output).into_iter().flatten() {
             if let Some(stop) = self
                 .nodes
@@ -340,7 +371,7 @@ impl Schedule {
                 .and_then(|it| it.stops.get_mut(&epoch))
                 && stop.awaited.remove(&output)
             {
-                stop.is_exact &= is_exact;
+                stop.accuracy = stop.accuracy.max(accuracy);
                 stop.goal
                     .extend(places(&output, self.outputs.readable(&output)));
                 self.dirty.insert(reader.clone());
@@ -381,8 +412,8 @@ impl Schedule {
         self.offer(job, is_exact);
         let node = self.nodes.get_mut(job).expect("only members have turns");
         node.stops.pop_first();
-        if let Some((epoch, is_exact)) = node.offered {
-            self.record(job, epoch, is_exact, is_unchanged);
+        if let Some((epoch, accuracy)) = node.offered {
+            self.record(job, epoch, accuracy, is_unchanged);
         }
         self.dirty.insert(job.clone());
     }
@@ -426,7 +457,7 @@ impl Schedule {
         let needs_one = |node: &Node| match node.activity {
             Activity::Idle => node.stops.is_empty(),
             Activity::Working => is_backlog && node.stops.len() == 1,
-            Activity::Paused | Activity::Gone => false,
+            Activity::Paused | Activity::Behind | Activity::Gone => false,
         };
         match topic {
             Some(topic) => self.readers_of(topic).any(needs_one),
@@ -436,8 +467,9 @@ impl Schedule {
 
     /// True if no view reads the partition now.
     pub(super) fn is_held(&self, place: &TopicPartition) -> bool {
-        self.readers_of(&place.0)
-            .all(|it| it.activity == Activity::Paused || it.held.contains(place))
+        self.readers_of(&place.0).all(|it| {
+            matches!(it.activity, Activity::Paused | Activity::Behind) || it.held.contains(place)
+        })
     }
 
     pub(super) fn set_held(&mut self, job: &Str, held: BTreeSet<TopicPartition>) {
@@ -460,8 +492,12 @@ impl Schedule {
     /// The views that can't report their lag themselves, each with its last complete epoch and its positions.
     pub(super) fn busy(&self) -> impl Iterator<Item = (&Str, Option<u64>, &PartitionOffsets)> {
         let nodes = self.nodes.iter();
-        let busy =
-            nodes.filter(|(_, it)| matches!(it.activity, Activity::Working | Activity::Paused));
+        let busy = nodes.filter(|(_, it)| {
+            matches!(
+                it.activity,
+                Activity::Working | Activity::Paused | Activity::Behind
+            )
+        });
         busy.map(|(job, node)| (job, node.done, &node.positions))
     }
 
@@ -476,14 +512,6 @@ impl Schedule {
     pub(super) fn is_delayed(&self, job: &Str) -> bool {
         let node = self.nodes.get(job);
         node.is_some_and(|it| it.activity == Activity::Idle && it.done != Some(self.epoch))
-    }
-
-    /// An input of a view that holds it back, because the view of that input has failed.
-    pub(super) fn blocker(&self, job: &Str) -> Option<&Str> {
-        let inputs = &self.nodes.get(job)?.inputs;
-        inputs
-            .iter()
-            .find(|it| inputs.len() > 1 && self.overdue.contains(*it))
     }
 }
 

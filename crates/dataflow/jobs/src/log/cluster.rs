@@ -293,6 +293,14 @@ impl JobLog for ClusterLog {
         Ok(cluster.offsets(places, OffsetSpec::LastStable).await?)
     }
 
+    async fn unwritable(&mut self, topics: &[Str]) -> Result<Vec<Str>, LogError> {
+        match self.own.connect().await?.unwritable(topics).await {
+            // A commit then waits for the topic instead.
+            Err(error) if error.is_denied() => Ok(Vec::new()),
+            found => Ok(found?),
+        }
+    }
+
     async fn is_mirror(&mut self, topic: &Str) -> Result<bool, LogError> {
         Ok(self.claimed().cluster.is_mirror(topic).await?)
     }

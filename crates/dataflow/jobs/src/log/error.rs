@@ -24,6 +24,10 @@ pub enum LogError {
     /// The records of a transaction didn't get the offsets that its writer has counted on.
     #[error("somebody else has written to topic {topic}")]
     Moved { topic: Str },
+    #[error(
+        "topic {topic} takes no records now, because a partition has no leader or too few in-sync replicas"
+    )]
+    Unwritable { topic: Str },
     /// A topic of another view has failed the transaction of the group.
     #[error("another view of its group has failed: {0}")]
     Sibling(Box<Self>),
@@ -79,6 +83,7 @@ impl LogError {
             | Self::Replaced { topic }
             | Self::Moved { topic }
             | Self::NoOutput { topic }
+            | Self::Unwritable { topic }
             | Self::Read(ReadError::OutOfRange { topic, .. } | ReadError::Damaged { topic, .. }) => {
                 Some(topic)
             }
@@ -96,6 +101,7 @@ impl LogError {
             Self::Read(ReadError::Request(_))
             | Self::Write(_)
             | Self::Request(_)
+            | Self::Unwritable { .. }
             | Self::NoOffsets { .. } => ProblemKind::ClusterUnavailable,
             Self::Sibling(error) => error.problem_kind(),
             _ => ProblemKind::Unavailable,
@@ -123,6 +129,7 @@ impl LogError {
             | Self::NoOffsets { .. }
             | Self::Replaced { .. }
             | Self::Moved { .. }
+            | Self::Unwritable { .. }
             | Self::Sibling(_)
             | Self::Planned { .. } => true,
             Self::NoOutput { .. } | Self::Stuck { .. } | Self::Closed => false,

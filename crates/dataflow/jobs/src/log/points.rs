@@ -5,6 +5,6 @@ mod index;
 pub mod notes;
 mod topic;
 
-pub use entry::{CommitPointEntry, TopicVersion};
+pub use entry::{Accuracy, CommitPointEntry, TopicVersion};
 pub use index::{PointIndex, Track};
 pub use topic::Points;

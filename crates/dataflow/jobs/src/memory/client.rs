@@ -13,7 +13,7 @@ use super::alarm::pass;
 use super::faults::{Fate, Planner};
 use super::{Contents, Faults, Marker, MemoryLog};
 use crate::clock::ms;
-use crate::limits::{STARTS_MAX, TRANSACTION_TIME};
+use crate::limits::{IDLE_WAIT, STARTS_MAX, TRANSACTION_TIME};
 use crate::log::{JobLog, LogError, LogTopic, PartitionOffsets, ReopenableLog, TopicPartition};
 use crate::points::{CommitPointEntry, PointIndex};
 
@@ -216,6 +216,13 @@ impl JobLog for MemoryClient {
         })
     }
 
+    async fn unwritable(&mut self, topics: &[Str]) -> Result<Vec<Str>, LogError> {
+        let refusing = &self.log.contents().refusing;
+        Ok(Vec::from_iter(
+            topics.iter().filter(|it| refusing.contains(*it)).cloned(),
+        ))
+    }
+
     async fn create(&mut self, topic: &NewTopic) -> Result<bool, LogError> {
         self.call(|_, contents| {
             let name = Str::from(&topic.name);
@@ -285,6 +292,15 @@ impl JobLog for MemoryClient {
     ) -> Result<PartitionOffsets, LogError> {
         // A view computes its next step meanwhile.
         pass().await;
+        let records = Vec::from_iter(records);
+        let is_refused = |contents: &Contents| {
+            records
+                .iter()
+                .any(|it| contents.refusing.contains(it.topic))
+        };
+        while is_refused(&self.log.contents()) {
+            self.log.wait(IDLE_WAIT, false).await;
+        }
         let failure = LogError::Planned {
             call: lock(&self.planner).calls(),
         };

@@ -3,16 +3,18 @@
 //! Example: a source has published the ends 10 and 20 for two topics, and then 14 and 25. A reader has got to 14 and 22. Its cut stays at
 //! 10 and 20 until it has read up to 25.
 //!
-//! Invariant: no limit falls.
+//! Invariants: no limit falls. However long a writer stands still, the reader stays at its last cut, unless that writer is gone for good.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_problem::{Problem, ProblemKind, Subject};
 use mainstem_protocol::Str;
 
-use super::{PointIndex, TopicVersion, Track};
+use super::{Accuracy, PointIndex, TopicVersion, Track};
 use crate::clock::ms;
-use crate::limits::{CHECKPOINT_EPOCHS, COMMON_POINT_WAIT, PARTIAL_WAIT, POINT_WAIT, QUIET_WAIT};
+use crate::limits::{
+    CHECKPOINT_EPOCHS, COMMON_POINT_WAIT, LOST_POINT_WAIT, POINT_WAIT, QUIET_WAIT,
+};
 use crate::log::{JobLog, LogError, LogTopic, PartitionOffsets, TopicPartition};
 
 /// Where a reader may stop.
@@ -55,7 +57,48 @@ fn partial(topic: &str, cause: String) -> Problem {
     Problem::new(ProblemKind::PartialTransaction, cause).about(Subject::topic(topic))
 }
 
+/// The problem of a reader that stays at its last cut, because the view that writes this topic doesn't advance.
+pub(crate) fn waits_for_view(topic: &str) -> Problem {
+    let cause = format!("it waits for the view that writes topic {topic}");
+    Problem::new(ProblemKind::WaitsForView, cause).about(Subject::topic(topic))
+}
+
 impl Wait {
+    /// Notes why the limits stay. `waited` is the result of [`Self::until`].
+    fn note(&mut self, choice: Choice, writer: &str, (now, waited): (i64, i64)) {
+        match choice {
+            Choice::Nothing => self.since = None,
+            Choice::Behind { topic, is_stale } => {
+                self.since.get_or_insert(now);
+                self.has_given_up = false;
+                self.doubt =
+                    (is_stale || waited >= ms(COMMON_POINT_WAIT)).then(|| waits_for_view(&topic));
+            }
+            Choice::Partial {
+                published_at,
+                is_gone,
+            } => {
+                let silence = now - published_at;
+                self.since = Some(now);
+                self.has_given_up = is_gone;
+                self.doubt = (silence >= ms(COMMON_POINT_WAIT)).then(|| {
+                    Problem::new(ProblemKind::WaitsForWriter, format!("it waits for {writer}, which is paused or down in the middle of a large transaction"))
+                });
+            }
+            Choice::Cut { .. } | Choice::Ahead | Choice::Apart | Choice::Uncovered { .. } => {
+                // Only a log that has lost records keeps the reader from a point for long.
+                let is_ahead = matches!(choice, Choice::Ahead);
+                self.since.get_or_insert(now);
+                self.has_given_up |= waited
+                    >= ms(if is_ahead {
+                        LOST_POINT_WAIT
+                    } else {
+                        COMMON_POINT_WAIT
+                    });
+            }
+        }
+    }
+
     /// How long the reader has waited. A pause of the reader starts that again.
     fn until(&mut self, now: i64) -> i64 {
         if (now - std::mem::replace(&mut self.checked_at, now)).abs() >= ms(QUIET_WAIT) {
@@ -69,7 +112,7 @@ impl Wait {
 enum Choice {
     Cut {
         ends: PartitionOffsets,
-        is_exact: bool,
+        accuracy: Accuracy,
         /// True if a later cut was possible.
         is_checkpoint: bool,
     },
@@ -77,12 +120,14 @@ enum Choice {
     Nothing,
     /// The reader hasn't reached the next point.
     Ahead,
-    /// The topics have no new epoch in common.
+    /// The topics have no new epoch in common, because the view of this one is behind or stands still.
+    Behind { topic: Str, is_stale: bool },
+    /// They have none, and never will.
     Apart,
     /// Some records are after the last point of their topic.
     Uncovered { serial: u64 },
     /// The writer is in the middle of an epoch.
-    Partial { published_at: i64 },
+    Partial { published_at: i64, is_gone: bool },
 }
 
 impl Gate {
@@ -253,7 +298,7 @@ impl Gate {
         match choice {
             Choice::Cut {
                 ends,
-                is_exact,
+                accuracy,
                 is_checkpoint,
             } => {
                 self.is_at_checkpoint |= is_checkpoint;
@@ -264,36 +309,14 @@ impl Gate {
                 let is_ahead = topics.iter().any(|it| self.is_ahead(log.positions(), it));
                 (wait.since, wait.foreign) = (is_ahead.then_some(now), None);
                 wait.has_given_up = false;
-                wait.doubt = (!is_exact && topics.len() > 1).then(|| {
-                    partial(first, format!("topic {first} and the others of {writer} may be from different moments, because a view stands still"))
+                wait.doubt = (accuracy != Accuracy::Exact && topics.len() > 1).then(|| {
+                    partial(first, format!("topic {first} and the others of {writer} may be from different moments, because a view holds back some input"))
                 });
                 return Ok(());
             }
-            Choice::Nothing => {
-                wait.since = None;
-                return Ok(());
-            }
-            Choice::Partial { published_at } => {
-                let silence = now - published_at;
-                wait.since = Some(now);
-                wait.has_given_up = silence >= ms(PARTIAL_WAIT);
-                wait.doubt = (silence >= ms(COMMON_POINT_WAIT)).then(|| {
-                    Problem::new(ProblemKind::WaitsForWriter, format!("it waits for {writer}, which is paused or down in the middle of a large transaction"))
-                });
-            }
-            Choice::Ahead | Choice::Apart | Choice::Uncovered { .. } => {
-                // Only a log that has lost records keeps the reader from a point for long.
-                let is_ahead = matches!(choice, Choice::Ahead);
-                wait.since.get_or_insert(now);
-                wait.has_given_up |= waited
-                    >= ms(if is_ahead {
-                        PARTIAL_WAIT
-                    } else {
-                        COMMON_POINT_WAIT
-                    });
-            }
+            other => wait.note(other, writer, (now, waited)),
         }
-        if wait.has_given_up {
+        if wait.has_given_up && wait.since.is_some() {
             for topic in topics {
                 self.follow(log.positions(), topic);
             }
@@ -344,15 +367,18 @@ impl Gate {
                 .newest()
                 .is_none_or(|it| it.ends_of(topic).any(is_after))
         };
-        let partial = tracks.iter().filter(|it| it.entry.is_partial);
-        match (next, partial.map(|it| it.published_at).max()) {
+        let mut partial = tracks.iter().filter(|it| it.entry.is_partial);
+        match (next, partial.clone().map(|it| it.published_at).max()) {
             (Some(next), _) if is_full => next,
-            (None, Some(published_at)) => Choice::Partial { published_at },
+            (None, Some(published_at)) => Choice::Partial {
+                published_at,
+                is_gone: partial.all(|it| it.entry.is_gone),
+            },
             (None, None) if tracks.iter().zip(topics).any(is_uncovered) => Choice::Uncovered {
                 serial: last_serial(&index, writer, topics),
             },
             (Some(_), _) => Choice::Ahead,
-            (None, None) => Choice::Apart,
+            (None, None) => last_behind(&tracks, topics),
         }
     }
 
@@ -370,20 +396,23 @@ impl Gate {
                 .flat_map(|(it, topic)| it.ends_of(topic))
                 .collect::<BTreeMap<_, _>>();
             let since = versions.iter().map(|it| it.since).max().unwrap_or(0);
-            (ends, versions.iter().all(|it| it.is_exact), since)
+            let worst = versions.iter().map(|it| it.accuracy).max();
+            (ends, worst.unwrap_or(Accuracy::Exact), since)
         };
-        let is_usable = |(ends, ..): &(PartitionOffsets, bool, u64)| {
+        let is_usable = |(ends, ..): &(PartitionOffsets, Accuracy, u64)| {
             ends.iter()
                 .all(|(place, end)| Some(end) >= self.limits.get(place))
         };
         let foreign = wait
             .foreign
             .clone()
-            .map(|ends| (ends, true, 0))
+            .map(|ends| (ends, Accuracy::Exact, 0))
             .filter(is_usable);
         let cuts = PointIndex::common(tracks).map(cut_of).take_while(is_usable);
+        let cuts =
+            cuts.filter(|(_, accuracy, _)| *accuracy != Accuracy::Stale || topics.len() == 1);
         let (mut reached, mut next, mut checkpoint) = (None, None, 0);
-        for (ends, is_exact, since) in foreign.into_iter().chain(cuts) {
+        for (ends, accuracy, since) in foreign.into_iter().chain(cuts) {
             let is_old = is_settled
                 && ends
                     .iter()
@@ -392,7 +421,7 @@ impl Gate {
             let is_checkpoint = reached.is_some();
             let cut = Some(Choice::Cut {
                 ends,
-                is_exact,
+                accuracy,
                 is_checkpoint,
             });
             match (is_read, is_checkpoint) {
@@ -412,6 +441,26 @@ impl Gate {
         }
         (reached, next)
     }
+}
+
+/// Why topics have no new epoch in common.
+fn last_behind(tracks: &[&Track], topics: &[&LogTopic]) -> Choice {
+    if tracks.len() == 1 || tracks.iter().any(|it| it.entry.is_gone) {
+        return Choice::Apart;
+    }
+    let reached = tracks.iter().zip(topics).map(|(track, topic)| {
+        let is_stale = track
+            .newest()
+            .is_some_and(|it| it.accuracy == Accuracy::Stale);
+        let until = track.newest().map(|it| it.until.unwrap_or(u64::MAX));
+        (!is_stale, track.entry.run, until, &topic.name)
+    });
+    reached
+        .min()
+        .map_or(Choice::Apart, |(is_fresh, .., topic)| Choice::Behind {
+            topic: topic.clone(),
+            is_stale: !is_fresh,
+        })
 }
 
 fn last_serial(index: &PointIndex, writer: &str, topics: &[&LogTopic]) -> u64 {

@@ -49,12 +49,29 @@ impl PointWriter {
     pub async fn publish(
         &mut self,
         log: &mut impl JobLog,
-        entries: BTreeMap<Str, CommitPointEntry>,
+        mut entries: BTreeMap<Str, CommitPointEntry>,
     ) -> Result<(), LogError> {
+        for (topic, entry) in entries.iter_mut().filter(|it| it.1.version.is_none()) {
+            let own = self
+                .published
+                .get(topic)
+                .filter(|it| it.topic_id == entry.topic_id);
+            // The index may still lack what this run has just published.
+            let own = own.and_then(|it| Some((it.run, it.version.clone()?)));
+            let last = own.or_else(|| {
+                log.points()
+                    .borrow()
+                    .last_version(topic, &entry.topic_id)
+                    .cloned()
+            });
+            // The clock of another writer may be ahead.
+            entry.earlier =
+                last.map(|(run, it)| (if run > self.run { self.run - 1 } else { run }, it));
+        }
         let is_new =
             |(topic, entry): &(&Str, &CommitPointEntry)| self.published.get(*topic) != Some(entry);
         let age = (log.now() - self.full_at).abs();
-        // Readers give up on a writer that is silent in the middle of an epoch.
+        // Readers report a writer that is silent in the middle of an epoch.
         let is_full = match entries.values().any(|it| it.is_partial) {
             true => age >= ms(QUIET_WAIT),
             false if entries.iter().any(|it| is_new(&it)) => age >= ms(FULL_POINT_AGE),

@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::executor::block_on;
 use futures::future::join;
 use mainstem_client::{NewRecord, Record};
-use mainstem_jobs::limits::{HELD_BYTES, PARTIAL_WAIT};
-use mainstem_jobs::points::{CommitPointEntry, PointWriter, TopicVersion};
+use mainstem_jobs::limits::HELD_BYTES;
+use mainstem_jobs::points::{Accuracy, CommitPointEntry, PointWriter, TopicVersion};
 use mainstem_jobs::{
     Faults, InputPosition, Job, JobLog, JobSink, JobStatus, LogTopic, MemoryClient, MemoryLog,
     Refused, run_sink,
@@ -111,13 +111,9 @@ impl Bank<'_> {
     async fn publish(&mut self, is_partial: bool) {
         for topic in self.client.find_all(&TOPICS).await.unwrap().into_values() {
             let entry = self.entries.entry(topic.name).or_insert(CommitPointEntry {
-                is_final: false,
-                note: None,
                 run: self.writer.run(),
                 topic_id: topic.id,
-                is_input: false,
-                is_partial,
-                version: None,
+                ..CommitPointEntry::default()
             });
             entry.is_partial = is_partial;
             if !is_partial {
@@ -125,7 +121,7 @@ impl Bank<'_> {
                     since: self.epoch.unsigned_abs(),
                     until: None,
                     ends: topic.partitions.values().map(|it| it.end).collect(),
-                    is_exact: true,
+                    accuracy: Accuracy::Exact,
                 });
             }
         }
@@ -245,7 +241,7 @@ fn compaction_leaves_only_the_later_points() {
 }
 
 #[test]
-fn a_source_that_ends_inside_a_transaction_leaves_a_warning() {
+fn a_sink_waits_inside_a_transaction_until_its_source_is_deleted() {
     let database = copy(Faults::None, async |bank| {
         bank.begin(1, 0).await;
         pass(&bank.log, 60).await;
@@ -254,8 +250,11 @@ fn a_source_that_ends_inside_a_transaction_leaves_a_warning() {
                 .unwrap()
                 .contains("waits for source")
         );
+        pass(&bank.log, 1000).await;
         assert_eq!(bank.status.written(), 0);
-        pass(&bank.log, PARTIAL_WAIT.as_secs().cast_signed()).await;
+        bank.entries.values_mut().for_each(|it| it.is_gone = true);
+        bank.publish(true).await;
+        pass(&bank.log, 5).await;
         assert!(
             describe(&bank.status.doubts())
                 .unwrap()
@@ -275,4 +274,62 @@ fn the_records_of_another_producer_arrive_without_a_warning() {
         assert_eq!(describe(&bank.status.doubts()), None);
     });
     assert_eq!(database.sums.last(), Some(&8));
+}
+
+/// The sink is behind, so the last whole transaction is all that it may commit.
+#[test]
+fn the_last_whole_version_outlasts_restarts_and_compaction() {
+    check_whole(IN_PIECES, async |bank| {
+        bank.status.catch_up().await;
+        bank.status.pause();
+        bank.client.sleep(Duration::ZERO).await;
+        bank.transfer(1, 0).await;
+        bank.begin(1, 0).await;
+        for _ in 0..2 {
+            bank.writer = PointWriter::start(&mut bank.client, "source".into())
+                .await
+                .unwrap();
+            bank.entries.clear();
+            bank.publish(true).await;
+            bank.log.compact_points();
+        }
+        bank.status.resume();
+        pass(&bank.log, 5).await;
+        assert_eq!(bank.status.written(), 2);
+        bank.write(1, 0).await;
+        bank.publish(false).await;
+    });
+}
+
+#[test]
+fn a_sink_of_several_views_commits_no_stale_point() {
+    check_whole(IN_PIECES, async |bank| {
+        bank.transfer(1, 0).await;
+        bank.status.catch_up().await;
+        bank.begin(1, 0).await;
+        let ends = bank.client.find_all(&TOPICS).await.unwrap();
+        for (topic, accuracy) in TOPICS.iter().zip([Accuracy::Exact, Accuracy::Stale]) {
+            bank.entries.get_mut(topic).unwrap().version = Some(TopicVersion {
+                since: 2,
+                until: None,
+                ends: vec![ends[topic].partitions[&0].end],
+                accuracy,
+            });
+        }
+        bank.entries
+            .values_mut()
+            .for_each(|it| it.is_partial = false);
+        let entries = bank.entries.clone();
+        bank.writer
+            .publish(&mut bank.client, entries)
+            .await
+            .unwrap();
+        pass(&bank.log, 100).await;
+        let doubts = describe(&bank.status.doubts()).unwrap();
+        assert!(
+            doubts.contains("waits for the view that writes topic b"),
+            "{doubts}"
+        );
+        bank.transfer(1, 0).await;
+    });
 }

@@ -1,5 +1,7 @@
 //! Groups of views, on the bank test: transfers move 1 between accounts, so every version of the total balance must be 0.
 
+mod standstills;
+
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -22,11 +24,12 @@ use mainstem_stdx::SeededRng;
 use crate::totals::number;
 
 /// Each view with its inputs.
-const VIEWS: [(&str, &[&str]); 4] = [
+const VIEWS: [(&str, &[&str]); 5] = [
     ("credits", &["transfers"]),
     ("debits", &["transfers"]),
-    ("balances", &["credits", "debits"]),
+    ("balances", &["credits", "paid"]),
     ("total", &["balances"]),
+    ("paid", &["debits"]),
 ];
 const ACCOUNTS: u64 = 10;
 
@@ -97,7 +100,7 @@ struct Bank {
 /// One worker's group, with the status of each view.
 struct Worker {
     group: JobGroup,
-    statuses: [JobStatus; 4],
+    statuses: [JobStatus; 5],
 }
 
 impl Worker {
@@ -142,8 +145,8 @@ impl Worker {
     }
 
     async fn catch_up(&self) {
-        for status in &self.statuses {
-            status.catch_up().await;
+        for at in [0, 1, 4, 2, 3] {
+            self.statuses[at].catch_up().await;
         }
     }
 }
@@ -202,7 +205,8 @@ impl Bank {
         let (writer, _) = index.writer_of(&topics["credits"])?;
         let tracks = names.iter().map(|it| index.track(writer, &topics[it]));
         let tracks = tracks.collect::<Option<Vec<_>>>()?;
-        let versions = PointIndex::common(&tracks).find(|all| all.iter().all(|it| it.is_exact))?;
+        let versions =
+            PointIndex::common(&tracks).find(|all| all.iter().all(|it| it.is_exact()))?;
         let count: i64 = versions[0].ends.iter().sum();
         let sums = [
             self.sum("credits", &versions[1].ends),
@@ -253,7 +257,7 @@ fn every_total_is_zero_whatever_fails() {
 }
 
 #[test]
-fn one_event_through_three_views_is_one_transaction() {
+fn one_event_through_all_views_is_one_transaction() {
     let (bank, worker) = (Bank::new(1), Worker::new("group"));
     let script = async {
         bank.transfer(1).await;
@@ -312,38 +316,6 @@ async fn evict(bank: &Bank, worker: &Worker) {
         bank.transfers.set(bank.transfers.get() + 1);
         worker.statuses[0].catch_up().await;
     }
-}
-
-#[test]
-fn the_dependents_of_a_paused_view_go_on_and_their_points_say_so() {
-    let (bank, worker) = (Bank::new(3), Worker::new("group"));
-    let is_exact = async || {
-        let mut client = bank.log.client(Faults::None);
-        let topic = client.find(&"total".into()).await.unwrap().unwrap();
-        let index = client.points().borrow().clone();
-        index
-            .writer_of(&topic)
-            .unwrap()
-            .1
-            .newest()
-            .unwrap()
-            .is_exact
-    };
-    let script = async {
-        bank.transfer(10).await;
-        worker.catch_up().await;
-        assert!(is_exact().await);
-        worker.statuses[1].pause();
-        bank.transfer(10).await;
-        for at in [0, 2, 3] {
-            worker.statuses[at].catch_up().await;
-        }
-        assert_eq!((bank.totals().last(), is_exact().await), (Some(&10), false));
-        worker.statuses[1].resume();
-        worker.catch_up().await;
-        assert_eq!((bank.totals().last(), is_exact().await), (Some(&0), true));
-    };
-    block_on(worker.run(&bank.log, |_| Faults::None, script));
 }
 
 /// The dependents of `credits` count on the offsets of its next records, and another producer takes those.
@@ -438,7 +410,7 @@ fn views_that_end_together_stop_after_one_epoch() {
         let have_ended = || {
             let index = bank.log.client(Faults::None).points().borrow().clone();
             let finals = index.topics_of("group").filter(|(_, it)| it.entry.is_final);
-            finals.count() == 3
+            finals.count() == 4
         };
         let goes_on = async |worker: &Worker| {
             let count = || ["credits", "balances", "total"].map(|it| bank.log.records(it).len());

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use mainstem_client::{ClientError, Cluster, ClusterOptions};
-use mainstem_jobs::points::Track;
+use mainstem_jobs::points::{TopicVersion, Track};
 use mainstem_protocol::Str;
 
 use super::{WriterRole, find, synced_points};
@@ -38,7 +38,7 @@ pub async fn last_epoch_of(
         return Ok(LastEpoch::Pending);
     }
     let is_exact = |(writer, track): &(&Str, &Track)| {
-        *writer == finals[0].0 && track.newest().is_some_and(|it| it.is_exact)
+        *writer == finals[0].0 && track.newest().is_some_and(TopicVersion::is_exact)
     };
     let mut runs = finals.iter().map(|(_, track)| track.entry.run);
     Ok(match finals.iter().all(is_exact) {

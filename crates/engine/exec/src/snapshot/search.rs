@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mainstem_jobs::limits::PARTIAL_WAIT;
 use mainstem_jobs::points::{PointIndex, Track};
 use mainstem_jobs::{LogTopic, PartitionOffsets};
 use mainstem_protocol::Str;
@@ -26,7 +25,7 @@ pub(super) struct Search<'a> {
     published: PartitionOffsets,
     /// The topics with a part of an epoch.
     partial: BTreeSet<Str>,
-    /// Those whose writer has gone silent. They are read to their ends.
+    /// Those whose writer is gone. They are read to their ends.
     abandoned: BTreeSet<Str>,
     /// The writers that count as plain producers while their last point has this serial.
     pub(super) silent: BTreeMap<Str, u64>,
@@ -59,7 +58,6 @@ impl<'a> Search<'a> {
         roles: &'a BTreeMap<Str, WriterRole>,
         topics: Vec<LogTopic>,
         index: &PointIndex,
-        now: i64,
     ) -> Self {
         let stable = topics
             .iter()
@@ -75,8 +73,7 @@ impl<'a> Search<'a> {
                 continue;
             };
             published.extend(newest.ends_of(topic));
-            let silence = u128::from(now.saturating_sub(track.published_at).max(0).unsigned_abs());
-            if track.entry.is_partial && silence >= PARTIAL_WAIT.as_millis() {
+            if track.entry.is_partial && track.entry.is_gone {
                 abandoned.insert(topic.name.clone());
             } else if track.entry.is_partial {
                 partial.insert(topic.name.clone());
@@ -110,7 +107,7 @@ impl<'a> Search<'a> {
     pub(super) fn abandoned(&self) -> Option<NoSnapshotReason> {
         let mut read = self.abandoned.iter();
         let topic = read.find(|it| self.roles.contains_key(*it))?.clone();
-        Some(NoSnapshotReason::SilentWriter { topic })
+        Some(NoSnapshotReason::GoneWriter { topic })
     }
 
     /// The ends of the topics that have points.
@@ -132,6 +129,36 @@ impl<'a> Search<'a> {
             }
             if ends == before {
                 return Ok(ends);
+            }
+        }
+    }
+
+    /// The newest ends that fit together, although they lack records that were committed at the start. For a view that stands still.
+    ///
+    /// It is the reverse of [`Self::choose`]: each party takes its last cut at or before the ends so far.
+    pub(super) fn choose_older(&self, index: &PointIndex) -> Option<PartitionOffsets> {
+        if self.missing_point(index).is_some() {
+            return None;
+        }
+        let (parties, mut ends) = (self.parties(index), PartitionOffsets::new());
+        let tracks = Vec::from_iter(
+            parties
+                .iter()
+                .map(|it| Vec::from_iter(it.tracks.values().copied())),
+        );
+        loop {
+            let before = ends.clone();
+            for (party, tracks) in parties.iter().zip(&tracks) {
+                let mut most = of(party, &self.stable);
+                most.extend(of(party, &ends));
+                let mut cuts = self.epochs(party, tracks);
+                let fits = |(cut, is_exact): &(PartitionOffsets, bool)| {
+                    (*is_exact || tracks.len() == 1) && covers(&most, cut)
+                };
+                ends.extend(cuts.find(fits)?.0);
+            }
+            if ends == before {
+                return Some(ends);
             }
         }
     }
@@ -248,7 +275,7 @@ impl<'a> Search<'a> {
         PointIndex::common(tracks).map(|versions| {
             let all = versions.iter().zip(party.tracks.keys());
             let ends = all.flat_map(|(version, name)| version.ends_of(&self.topics[*name]));
-            (ends.collect(), versions.iter().all(|it| it.is_exact))
+            (ends.collect(), versions.iter().all(|it| it.is_exact()))
         })
     }
 

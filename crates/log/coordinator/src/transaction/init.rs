@@ -4,6 +4,7 @@
 use imbl::OrdSet;
 use mainstem_protocol::{ErrorCode, Str};
 
+use super::aside::{is_stuck, set_aside};
 use super::end::{End, prepare};
 use super::input::check_id;
 use super::state::{ProducerIdentity, Transaction, TransactionStatus, Transactions};
@@ -49,6 +50,15 @@ impl Transactions {
             write_empty(turn, request, None, first);
             return Ok(first);
         };
+        if had.is_none() && is_stuck(turn, id, current) {
+            let first = ProducerIdentity {
+                id: turn.next_producer_id()?,
+                epoch: 0,
+            };
+            set_aside(turn, id, current);
+            write_empty(turn, request, None, first);
+            return Ok(first);
+        }
         if current.status.is_prepared() {
             return Err(ErrorCode::ConcurrentTransactions);
         }

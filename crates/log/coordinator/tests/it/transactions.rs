@@ -112,6 +112,7 @@ transcripts! {
     ending_with_bump
     last_epochs
     markers
+    stuck
     restarts
     timeouts
     expiry

@@ -11,11 +11,13 @@ use mainstem_protocol::Str;
 use mainstem_sql::Session;
 use mainstem_stdx::SeededRng;
 
-use super::{Answer, MAX_WAIT, NO_SNAPSHOT, ask, block_on, indexed, options};
+use super::{Answer, MAX_WAIT, NO_SNAPSHOT, OLD_SNAPSHOT, ask, block_on, indexed, options};
 use crate::cluster::Nodes;
+use crate::connect::until;
 use crate::node::Node;
 use crate::secured::succeeded;
 use crate::sql::sql;
+use crate::sql_jobs::await_jobs;
 
 const VIEWS: &str = "CREATE SOURCE transfers (sender INT, receiver INT, amount BIGINT);
     CREATE MATERIALIZED VIEW credits AS SELECT receiver AS account, sum(amount) AS n FROM transfers GROUP BY receiver;
@@ -123,6 +125,9 @@ impl Bank {
         let mut values = answer.values.split_whitespace();
         let count = values.next().unwrap().parse().unwrap();
         assert!(values.all(|it| it == "0"), "{query}: {answer:?}");
+        if answer.warnings.contains(OLD_SNAPSHOT) {
+            return Err(answer.warnings);
+        }
         assert!(query == OF_VIEWS || count >= sent, "{sent}: {answer:?}");
         Ok(count)
     }
@@ -161,11 +166,14 @@ impl Bank {
         }
         for round in 0..2 {
             let warnings = self.check(node, round).await.unwrap_err();
-            assert!(warnings.contains(NO_SNAPSHOT), "{warnings}");
+            // A new process has only the newest commit points.
+            let wanted = [OLD_SNAPSHOT, "have no moment in common"][round];
+            assert!(warnings.contains(wanted), "{warnings}");
         }
-        let jobs = sql(node, &[], "SHOW JOBS").out;
-        assert_eq!(jobs.matches("debits is paused").count(), 2, "{jobs}");
-        // The total is still wrong when the statement returns, unless the backlog is done by then.
+        await_jobs(
+            node,
+            "total: it waits for the view that writes topic debits",
+        );
         self.burst.store(20_000, SeqCst);
         while self.sent.load(SeqCst) < sent + 20_000 {
             assert!(began.elapsed() < MAX_WAIT);
@@ -173,10 +181,7 @@ impl Bank {
         }
         ask(&mut self.session, "RESUME debits").await.unwrap();
         let total = ask(&mut self.session, "SELECT n FROM total").await.unwrap();
-        assert!(
-            total.values == "0" || total.warnings.contains(NO_SNAPSHOT),
-            "{total:?}"
-        );
+        assert_eq!(total.values, "0", "{total:?}");
         self.follow(node, 10, true).await;
     }
 }
@@ -213,9 +218,8 @@ async fn run(mut nodes: Vec<Node>, restart: impl Fn(usize) -> Node) {
 
     bank.replace(&nodes[0], REPLACE).await;
     bank.replace(&nodes[0], RENEW).await;
-    check_totals(&nodes[0]);
-    // The balances are wrong while only one of their inputs moves, so this comes last.
     bank.pause(&nodes[0]).await;
+    check_totals(&nodes[0]);
 }
 
 #[test]
@@ -241,5 +245,35 @@ fn no_money_appears_on_three_nodes() {
     block_on(async || {
         let cluster = Nodes::new();
         run(cluster.start_all(), |at| cluster.start(at)).await;
+    });
+}
+
+/// The node dies while the group's transaction has records in the strict topic, so that transaction can't even be aborted there.
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_topic_without_enough_replicas_stops_only_its_dependents() {
+    block_on(async || {
+        let cluster = Nodes::new();
+        let mut nodes = cluster.start_all();
+        let mut bank = Bank::open(&nodes).await;
+        nodes[0].must("topic alter debits --set min.insync.replicas=3");
+        bank.follow(&nodes[0], 20, false).await;
+        let jobs = sql(&nodes[0], &[], "SHOW JOBS").out;
+        let at = (0..nodes.len()).find(|at| !jobs.contains(&format!("node {}", at + 1)));
+        let at = at.expect(&jobs);
+        nodes.remove(at).kill();
+        await_jobs(&nodes[0], "topic debits takes no records now");
+        let goal = bank.sent.load(SeqCst) + 20;
+        until("the other view", || {
+            let credits = sql(&nodes[0], &[], "SELECT sum(n) FROM credits").out;
+            credits.trim().parse().is_ok_and(|it: u64| it >= goal)
+        });
+        await_jobs(
+            &nodes[0],
+            "total: it waits for the view that writes topic debits",
+        );
+        nodes.insert(at, cluster.start(at));
+        bank.follow(&nodes[0], 10, true).await;
+        check_totals(&nodes[0]);
     });
 }

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_access::{Operation, Permissions, Resource};
-use mainstem_jobs::points::{CommitPointEntry, PointWriter, TopicVersion, notes};
+use mainstem_jobs::points::{Accuracy, CommitPointEntry, PointWriter, TopicVersion, notes};
 use mainstem_jobs::{JobLog, LogError, PartitionOffsets};
 use mainstem_protocol::Str;
 
@@ -200,11 +200,10 @@ impl SourcePoints {
             let entry = CommitPointEntry {
                 run: self.writer.run(),
                 topic_id: topic.id.clone(),
-                is_input: false,
                 is_partial: self.is_partial,
-                is_final: false,
                 note: self.drifts.note(name, self.writer.run()),
                 version: topic.version.clone(),
+                ..CommitPointEntry::default()
             };
             (name.clone(), entry)
         });
@@ -227,6 +226,6 @@ fn version(since: u64, ends: Vec<i64>) -> TopicVersion {
         since,
         until: None,
         ends,
-        is_exact: true,
+        accuracy: Accuracy::Exact,
     }
 }

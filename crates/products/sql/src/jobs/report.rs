@@ -19,7 +19,7 @@ use mainstem_syntax::error::SqlError;
 use serde::{Deserialize, Serialize};
 
 use self::pace::{Counters, Pace};
-use crate::catalog::definitions::{Definition, unreadable};
+use crate::catalog::definitions::{Catalog, Definition, unreadable};
 
 /// The topic with the newest report of each job.
 pub(crate) const REPORTS: &str = own_names::REPORTS_TOPIC;
@@ -171,6 +171,13 @@ impl JobReport {
         describe(self.problems.iter().filter(|it| it.kind.is_doubt()))
     }
 
+    /// Set while it stays at its last right point, because a view before it stands still.
+    pub(crate) fn waits_for_view(&self) -> Option<&Problem> {
+        self.problems
+            .iter()
+            .find(|it| it.kind == ProblemKind::WaitsForView)
+    }
+
     /// The failure of a definition that this release can't read. It needs no worker.
     pub(crate) fn of_unreadable(name: &str, definition: &Definition) -> Option<Self> {
         Some(Self {
@@ -264,6 +271,18 @@ pub(crate) async fn read_reports(
         });
         pace::merge(reports.collect())
     }))
+}
+
+/// True if a job before this one is paused or has failed, so that only a person can end a wait for it.
+pub(crate) fn stands_still(
+    all: &Catalog,
+    job: &Definition,
+    reports: &BTreeMap<String, JobReport>,
+) -> bool {
+    all.origins(job.reads.clone()).iter().any(|name| {
+        all.get(name).is_some_and(|it| it.is_paused)
+            || reports.get(name).and_then(JobReport::failure).is_some()
+    })
 }
 
 /// Pairs of a view and an input topic that was deleted and created again after the view had read it.

@@ -278,7 +278,7 @@ impl Switch {
         Ok(())
     }
 
-    /// Waits for the other jobs that still fill the inputs of the next versions, unless they are paused or have failed.
+    /// Waits for the other jobs that still fill the inputs of the next versions, unless they stand still.
     async fn await_writers(&mut self, steps: &[Step<'_>], after: &Catalog) -> Result<(), SqlError> {
         let origins = after.origins(views(steps).flat_map(|it| it.1.definition.reads.clone()));
         for (name, job) in after.in_order() {
@@ -292,7 +292,8 @@ impl Switch {
             while traces::lag(&self.cluster, name, &ends).await? > 0 {
                 let (now, report) = (self.definitions.catalog().await?, self.report(name).await?);
                 if now.get(name).is_none_or(|it| it.is_paused)
-                    || report.is_some_and(|it| it.failure().is_some())
+                    || report
+                        .is_some_and(|it| it.failure().is_some() || it.waits_for_view().is_some())
                 {
                     break;
                 }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use mainstem_client::{Cluster, OffsetSpec, when};
-use mainstem_problem::ProblemKind;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Name, ReplaceConsent};
@@ -18,7 +17,7 @@ use crate::catalog::definitions::{Catalog, Change, Definition};
 use crate::catalog::permission::{PermissionError, check_drop};
 use crate::define::kept_state;
 use crate::define::rebuild::Step;
-use crate::jobs::report::{JobReport, JobState, ReplacedInputs, replaced_inputs};
+use crate::jobs::report::{JobReport, JobState, ReplacedInputs, replaced_inputs, stands_still};
 use crate::jobs::{flink, switch};
 use crate::limits::{BLOCKER_TIME_MAX, FLINK_FIRST_CONTACT};
 
@@ -317,18 +316,15 @@ fn blocker<'a>(
         .or_else(|| switch?.problem.as_deref())
 }
 
-/// The problem of a next version that waits for a failed view.
+/// The problem of a next version that waits for a failed or paused view.
 fn failed_input(
     all: &Catalog,
     steps: &[(&str, &Definition, &Next)],
     reports: &BTreeMap<String, JobReport>,
 ) -> Option<String> {
     steps.iter().find_map(|(.., next)| {
-        let mut problems = report_of(next, reports)?.problems.iter();
-        let waits = problems.find(|it| it.kind == ProblemKind::WaitsForView)?;
-        let has_failed = |name: &String| reports.get(name).and_then(JobReport::failure).is_some();
-        let origins = || all.origins(next.definition.reads.clone());
-        origins().iter().any(has_failed).then(|| waits.to_string())
+        let waits = report_of(next, reports)?.waits_for_view()?;
+        stands_still(all, &next.definition, reports).then(|| waits.to_string())
     })
 }
 

@@ -13,7 +13,7 @@ use mainstem_syntax::statement::{Control, Name, ObjectKind};
 use super::{GLANCE, JobListing, Session, StatementResult, missing};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::check_control;
-use crate::jobs::report::{JobReport, JobState, open_reports, read_reports};
+use crate::jobs::report::{JobReport, JobState, open_reports, read_reports, stands_still};
 use crate::jobs::worker::{SqlWorker, WorkerOptions};
 use crate::jobs::{needs, traces};
 
@@ -93,7 +93,7 @@ impl Session {
     }
 
     /// Waits until the views and sinks of this session have processed everything that exists now. Those that are paused or have failed don't
-    /// count.
+    /// count, nor do those that wait for them.
     pub async fn catch_up(&mut self) -> Result<(), SqlError> {
         self.catch_up_with(|_| true).await
     }
@@ -152,11 +152,22 @@ impl Session {
                     positions.get(place).is_some_and(|position| position >= end)
                 };
                 let all: i64 = ends.values().sum();
-                if let Some(report) = self.reports().await?.get(name) {
+                let reports = self.reports().await?;
+                if let Some(report) = reports.get(name) {
                     if let Some(cause) = report.failure() {
                         return Err(SqlError::new(format!("{name} has failed: {cause}")));
                     }
                     if report.processed >= all.unsigned_abs() && ends.iter().all(is_there) {
+                        break;
+                    }
+                    // The user's catalog may lack the view that it waits for.
+                    if report.waits_for_view().is_some()
+                        && stands_still(
+                            &self.connected().await?.definitions.catalog().await?,
+                            definition,
+                            &reports,
+                        )
+                    {
                         break;
                     }
                     if report.state == JobState::Paused || report.run != definition.run() {

@@ -43,7 +43,7 @@ impl Session {
             && is_mixed(&self.connected().await?.definitions.catalog().await?, topic)
         {
             snapshot.warning = Some(format!(
-                "the rows may be from different moments, because topic {topic} has combined rows of a view that stood still"
+                "the rows may be from different moments, because topic {topic} has combined rows of a view that lacks an input"
             ));
         }
         if snapshot.warning.is_none() {
@@ -56,6 +56,16 @@ impl Session {
         let mut nexts = held.filter_map(|it| it.hold().and(it.next.as_ref()));
         let is_brief = nexts
             .any(|it| u128::from(when::now_ms().abs_diff(it.since_ms)) <= QUIET_SWITCH.as_millis());
+        if snapshot.is_apart && !is_brief {
+            for name in self.stalled(&now, &topics).await? {
+                // A view that lacks an input has no rows that could be old.
+                if self.missing_input(&name).await?.is_none() {
+                    let cause = "these topics have no moment in common, because a view that computes one of them stands still";
+                    return Err(SqlError::new(cause)
+                        .hint("SHOW JOBS names it; resume or repair it, or query it alone"));
+                }
+            }
+        }
         Ok((!is_brief).then_some(snapshot))
     }
 
@@ -141,13 +151,12 @@ fn view_of<'a>(catalog: &'a Catalog, topic: &str) -> Option<(&'a str, &'a Defini
         .find(|(_, it)| it.kind() == ObjectKind::View)
 }
 
-/// True if inexact rows of this topic may never have been right, and no other warning says so. A pause has a warning of its own, and a
-/// watermark holds rows back as documented.
+/// True if inexact rows of this topic may never have been right, and no other warning says so. A watermark holds rows back as documented.
 fn is_mixed(catalog: &Catalog, topic: &str) -> bool {
     let names = catalog.origins(view_of(catalog, topic).map(|(name, _)| name.to_owned()));
     let mut origins = names.iter().filter_map(|it| catalog.get(it));
     let is_timed = |it: &Definition| it.schema.as_ref().is_some_and(|it| it.watermark.is_some());
-    origins.clone().any(|it| it.reads.len() > 1) && !origins.any(|it| it.is_paused || is_timed(it))
+    origins.clone().any(|it| it.reads.len() > 1) && !origins.any(is_timed)
 }
 
 /// Views that differ in their owner or `commit.group` choose their cuts independently, so a query doesn't wait until those agree.

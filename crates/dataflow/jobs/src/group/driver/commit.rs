@@ -81,7 +81,7 @@ impl<L: JobLog> Driver<'_, L> {
 
     /// Also returns true if readers must learn of a topic before its records are committed.
     fn take_queue(&self, board: &mut Board) -> (Vec<Submission>, bool) {
-        board.is_collecting = false;
+        (board.is_collecting, board.refusal) = (false, None);
         let (submissions, mut must_announce) = (std::mem::take(&mut board.queue), false);
         for it in &submissions {
             board.committing.insert(it.job.clone());
@@ -110,7 +110,21 @@ impl<L: JobLog> Driver<'_, L> {
         let all = submissions.iter().zip(&headers);
         let records = all.flat_map(|(it, headers)| it.records.iter(headers));
         let expected = submissions.iter().flat_map(|it| it.expected.clone());
-        let ends = self.log.commit_at(records, &expected.collect()).await?;
+        let (group, expected) = (self.group, expected.collect());
+        let refusal = async {
+            loop {
+                group.0.refused.notified().await;
+                if let Some(error) = group.board().refusal.take() {
+                    return error;
+                }
+            }
+        };
+        let ends = tokio::select! {
+            biased;
+            ends = self.log.commit_at(records, &expected) => ends?,
+            // The next claim ends the transaction.
+            error = refusal => return Err(error),
+        };
         self.committed_at = self.log.now();
         Ok(ends)
     }

@@ -56,7 +56,7 @@ impl<L: JobLog> Member<'_, L> {
         &mut self,
     ) -> Result<Option<(RecordList, PartitionOffsets)>, LogError> {
         let job = &self.job.name;
-        self.wait_until(|board| {
+        self.await_group(&|board| {
             !board.has_submission(job) || board.schedule.next_turn(job).is_some()
         })
         .await?;

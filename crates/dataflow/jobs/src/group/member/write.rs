@@ -31,8 +31,9 @@ impl<L: JobLog> Member<'_, L> {
     }
 
     /// Returns once the driver has committed the records that were handed in.
-    pub(crate) async fn await_commit(&self) -> Result<(), LogError> {
-        self.wait_until(|board| !board.has_submission(&self.job.name))
+    pub(crate) async fn await_commit(&mut self) -> Result<(), LogError> {
+        let job = self.job;
+        self.await_group(&|board| !board.has_submission(&job.name))
             .await
     }
 

@@ -41,13 +41,20 @@ impl Schedule {
         }
     }
 
+    /// Takes the topics that earlier runs have left in the middle of an epoch.
+    pub(crate) fn recall_partial(&mut self, topics: BTreeSet<Str>) {
+        self.left_partial = topics;
+    }
+
     pub(crate) fn join(&mut self, job: &Str, joining: Joining) {
+        let mut is_partial = self.is_partial(job);
         self.remove(job);
         for topic in joining.inputs.keys() {
             let readers = self.readers.entry(topic.clone()).or_default();
             readers.insert(job.clone());
         }
         if let Some(output) = &joining.output {
+            is_partial |= self.left_partial.remove(output);
             self.writers.insert(output.clone(), job.clone());
             self.blocked.remove(output);
             self.overdue.remove(output);
@@ -66,7 +73,7 @@ impl Schedule {
             last: None,
             needs_turn: true,
             is_slow: false,
-            is_partial: false,
+            is_partial,
             version: None,
         };
         self.nodes.insert(job.clone(), node);
@@ -99,7 +106,7 @@ impl Schedule {
         }
     }
 
-    fn halt(&mut self, job: &Str, activity: Activity) {
+    pub(super) fn halt(&mut self, job: &Str, activity: Activity) {
         let Some(node) = self.nodes.get_mut(job) else {
             return;
         };
@@ -129,9 +136,17 @@ impl Schedule {
         let writer = self.writers.get(topic);
         let activity = writer.map(|job| (job, self.nodes[job].activity));
         match (activity, self.roster.get(topic)) {
-            (Some((job, Activity::Idle | Activity::Working)), _) => Source::View(job),
-            (Some((_, Activity::Paused)), _) | (_, Some(ExpectedState::Stopped)) => Source::Stalled,
-            (_, Some(_)) if self.blocked.contains(topic) => Source::Stalled,
+            (Some((job, Activity::Idle | Activity::Working | Activity::Paused)), _) => {
+                Source::View(job)
+            }
+            (_, Some(ExpectedState::Stopped)) => Source::Idle,
+            (Some((_, Activity::Behind)), _) => Source::Stalled,
+            (_, Some(_)) if self.blocked.contains(topic) => {
+                match self.outputs.readable(topic).all(|end| end == 0) {
+                    true => Source::Idle,
+                    false => Source::Stalled,
+                }
+            }
             (_, Some(_)) => Source::Absent,
             (_, None) => Source::Log,
         }

@@ -6,11 +6,11 @@ use mainstem_protocol::Str;
 
 use super::{Activity, Schedule, Source};
 use crate::log::LogTopic;
-use crate::points::{CommitPointEntry, TopicVersion};
+use crate::points::{Accuracy, CommitPointEntry, TopicVersion};
 
 impl Schedule {
     /// Notes a committed epoch. `is_unchanged` is true if the output also holds for the epochs that the view has skipped.
-    pub(super) fn record(&mut self, job: &Str, epoch: u64, is_exact: bool, is_unchanged: bool) {
+    pub(super) fn record(&mut self, job: &Str, epoch: u64, accuracy: Accuracy, is_unchanged: bool) {
         let node = self.nodes.get_mut(job).expect("only members have epochs");
         let follows = is_unchanged || node.done.is_some_and(|done| done + 1 == epoch);
         (node.done, node.is_partial, self.has_changed) = (Some(epoch), false, true);
@@ -22,13 +22,13 @@ impl Schedule {
             return;
         };
         let ends = self.outputs.ends(output);
-        let is_same = |old: &TopicVersion| follows && old.ends == ends && old.is_exact == is_exact;
+        let is_same = |old: &TopicVersion| follows && old.ends == ends && old.accuracy == accuracy;
         if !node.version.as_ref().is_some_and(is_same) {
             node.version = Some(TopicVersion {
                 since: epoch,
                 until: None,
                 ends,
-                is_exact,
+                accuracy,
             });
         }
     }
@@ -40,12 +40,15 @@ impl Schedule {
         let Some(output) = node.output.as_ref().filter(|_| is_open) else {
             return;
         };
-        let is_lasting =
-            !matches!(self.source(output), Source::Absent) || self.overdue.contains(output);
-        if is_lasting && node.version.is_some() {
-            self.record(job, self.epoch, false, true);
+        let accuracy = match self.source(output) {
+            Source::Absent if !self.overdue.contains(output) => return,
+            Source::Absent | Source::Stalled => Accuracy::Stale,
+            Source::Log | Source::View(_) | Source::Idle => Accuracy::Inexact,
+        };
+        if node.version.is_some() {
+            self.record(job, self.epoch, accuracy, true);
             let node = self.nodes.get_mut(job).expect("it was just found");
-            node.offered = Some((self.epoch, false));
+            node.offered = Some((self.epoch, accuracy));
         }
     }
 
@@ -84,14 +87,16 @@ impl Schedule {
             let entry = CommitPointEntry {
                 run,
                 topic_id: id.clone(),
-                is_input: false,
                 is_partial: node.is_partial,
                 is_final: node.has_ended(),
-                note: None,
+                is_gone: node.activity == Activity::Gone
+                    && !self.roster.is_empty()
+                    && !self.roster.contains_key(output),
                 version: node.version.clone().map(|version| TopicVersion {
                     until: node.done.filter(|done| *done < self.epoch),
                     ..version
                 }),
+                ..CommitPointEntry::default()
             };
             entries.insert(output.clone(), entry);
         }
@@ -102,16 +107,14 @@ impl Schedule {
                     since: *since,
                     until: None,
                     ends: ends.clone(),
-                    is_exact: true,
+                    accuracy: Accuracy::Exact,
                 };
                 let entry = CommitPointEntry {
                     run,
                     topic_id: topic.id.clone(),
                     is_input: true,
-                    is_partial: false,
-                    is_final: false,
-                    note: None,
                     version: Some(version),
+                    ..CommitPointEntry::default()
                 };
                 entries.insert(name.clone(), entry);
             }

@@ -102,6 +102,12 @@ impl PointIndex {
         if entry.topic_id != track.entry.topic_id {
             track.versions.clear();
         }
+        if let Some((run, version)) = &entry.earlier
+            && (track.versions.back())
+                .is_none_or(|(own, last)| (*own, last.since) <= (*run, version.since))
+        {
+            track.add(*run, version.clone());
+        }
         if let Some(version) = &entry.version {
             track.add(entry.run, version.clone());
         }
@@ -122,6 +128,50 @@ impl PointIndex {
                 .versions
                 .drain(..track.versions.len().saturating_sub(1));
         }
+    }
+
+    /// What a process finds that starts after compaction.
+    pub(crate) fn compacted(&self) -> Self {
+        let all = self.tracks.iter().flat_map(|(topic, tracks)| {
+            tracks
+                .iter()
+                .map(move |(writer, track)| (writer, topic, track))
+        });
+        let mut all = Vec::from_iter(all);
+        all.sort_by_key(|(.., track)| track.serial);
+        let mut new = Self {
+            serial: self.serial,
+            announcements: self.announcements,
+            ..Self::default()
+        };
+        for (writer, topic, track) in all {
+            if let Some(entry) = CommitPointEntry::decode(track.entry.encode().as_bytes()) {
+                new.add(writer, topic, entry, track.published_at);
+            }
+        }
+        new
+    }
+
+    /// The last version that any writer has published for a topic, with its run.
+    pub(crate) fn last_version(&self, topic: &str, id: &Str) -> Option<&(i64, TopicVersion)> {
+        let tracks = self.tracks_of(topic).map(|(_, track)| track);
+        let written = tracks.filter(|it| !it.entry.is_input && it.entry.topic_id == *id);
+        let last = written
+            .filter(|it| !it.versions.is_empty())
+            .max_by_key(|it| it.serial);
+        last?.versions.back()
+    }
+
+    /// The topics whose last writer has left a part of an epoch.
+    pub(crate) fn partial_topics(&self) -> impl Iterator<Item = &Str> {
+        self.tracks.iter().filter_map(|(topic, tracks)| {
+            let written = tracks.values().filter(|it| !it.entry.is_input);
+            written
+                .max_by_key(|it| it.serial)?
+                .entry
+                .is_partial
+                .then_some(topic)
+        })
     }
 
     pub fn is_empty(&self) -> bool {

@@ -54,13 +54,10 @@ impl<'a> DriftNote<'a> {
 /// An entry of one of those two writers. The last one counts, and `None` ends a note.
 pub fn entry(note: Option<Str>) -> CommitPointEntry {
     CommitPointEntry {
-        run: 0,
         topic_id: Str::from_static("-"),
         is_input: true,
-        is_partial: false,
-        is_final: false,
-        version: None,
         note,
+        ..CommitPointEntry::default()
     }
 }
 

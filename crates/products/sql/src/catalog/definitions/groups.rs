@@ -5,9 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mainstem_access::own_names::PREFIX;
 use mainstem_jobs::{ExpectedState, Roster};
-use mainstem_protocol::Str;
+use mainstem_protocol::{Str, VIEW_GROUP_PREFIX};
 use mainstem_syntax::statement::ObjectKind;
 
 use super::next::{Next, Phase};
@@ -151,7 +150,6 @@ impl Catalog {
                 _ if job.kind() == ObjectKind::Insert => {
                     format!("{name} is an INSERT, which commits alone")
                 }
-                _ if job.is_paused => format!("{name} is paused"),
                 (owner, _) if owner != scope.0 => format!("{name} has another owner"),
                 (_, group) if group != scope.1 => format!("{name} has another commit.group"),
                 _ => return None,
@@ -172,7 +170,7 @@ fn id(((owner, group), topic): Used<'_>) -> Str {
     let owner =
         owner.map(|it| format!(":{}", it.escape_default().to_string().replace(' ', "\\x20")));
     Str::from(format!(
-        "{PREFIX}group:{topic}{group}{}",
+        "{VIEW_GROUP_PREFIX}{topic}{group}{}",
         owner.unwrap_or_default()
     ))
 }
