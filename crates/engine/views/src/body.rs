@@ -28,7 +28,7 @@ use mainstem_syntax::error::SqlError;
 
 use crate::calls::SharedCallResults;
 use crate::decode::{RowDecoder, SchemaWidening};
-use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
+use crate::limits::IDLE_TIME;
 use crate::pipeline::{LAYOUT, StagePipeline, is_unfinished};
 use crate::planned::{ColumnLineage, Explained, ViewPlan};
 use crate::registry::{AvroIds, job_error};
@@ -110,8 +110,8 @@ pub struct ViewBody {
     pub headers: mainstem_client::HeaderSlices<'static>,
     /// In microseconds.
     pub lateness: i64,
-    /// In microseconds.
-    pub dedupe_within: i64,
+    /// In microseconds. `None`: forever.
+    pub dedupe_within: Option<i64>,
     /// See [`Timing::idle`].
     pub idle: Option<Duration>,
 }
@@ -187,7 +187,7 @@ impl ViewBody {
             avro: None,
             headers: &[],
             lateness: 0,
-            dedupe_within: DEDUPE_WITHIN,
+            dedupe_within: None,
             idle: Some(IDLE_TIME),
         };
         (body, schema)

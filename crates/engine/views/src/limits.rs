@@ -34,8 +34,6 @@ pub const CLOSED_SHARE: usize = 16;
 pub const TIMER_BYTES: usize = 2048;
 /// Bytes of the rows of one key that share an entry in a join under `state.ttl`.
 pub const JOIN_ENTRY_BYTES: usize = 8192;
-/// By default, `DISTINCT ON` stores a key for this long, in microseconds.
-pub const DEDUPE_WITHIN: i64 = DAY;
 /// Records of a TABLE whose record key a reader compares with their primary key.
 pub const WATCHED_RECORDS: usize = 16;
 /// Rows of a TABLE whose partition a reader remembers, to notice if a row has records in several.

@@ -105,8 +105,8 @@ pub struct Time {
     pub watermark: i64,
     /// How long windows stay open after their end, in microseconds.
     pub lateness: i64,
-    /// How long `DISTINCT ON` stores a key, in microseconds.
-    pub dedupe_within: i64,
+    /// How long `DISTINCT ON` stores a key, in microseconds. `None`: forever.
+    pub dedupe_within: Option<i64>,
 }
 
 /// A row that can't be computed.

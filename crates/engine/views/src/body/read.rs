@@ -89,7 +89,8 @@ impl ViewBody {
     /// Moves the watermark after the records are decoded.
     pub(super) fn advance(&self, records: &RecordList, clock: &mut Clock) -> Time {
         let is_dedupe = |stage: &Stage| matches!(stage, Stage::Dedupe(_));
-        let needs_median = self.pipeline.stages.iter().any(is_dedupe);
+        let needs_median =
+            self.dedupe_within.is_some() && self.pipeline.stages.iter().any(is_dedupe);
         let mut times = Vec::from_iter(records.timestamps().take_while(|_| needs_median));
         let middle = times.len() / 2;
         let median = match times.is_empty() {

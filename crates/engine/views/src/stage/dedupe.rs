@@ -1,6 +1,6 @@
 //! The first row of each key of a SOURCE: `DISTINCT ON (event_id)`.
 //!
-//! Later copies have no effect, also after a restart. Keys are kept for `dedupe.within`, so the state doesn't grow forever. Without
+//! Later copies have no effect, also after a restart. Keys are kept forever, unless the view has `dedupe.within`. Without
 //! event time, the timestamps of the records measure it.
 
 mod by_event_time;
@@ -57,23 +57,50 @@ impl Dedupe {
             Some(changes) => changes.added.project(&self.columns)?,
             None => found.added.clone(),
         };
-        let first = match self.time {
-            Some(time) => self.by_event_time(time, &rows, flow)?,
-            None if rows.num_rows() == 0 => return Ok(found),
-            None => self.by_record_time(&rows, flow)?,
+        let first = match (flow.time.dedupe_within, self.time) {
+            (Some(within), Some(time)) => self.by_event_time(time, within, &rows, flow)?,
+            _ if rows.num_rows() == 0 => return Ok(found),
+            (Some(within), None) => self.by_record_time(within, &rows, flow)?,
+            (None, _) => self.without_expiry(&rows, flow)?,
         };
         let rows = take_record_batch(&rows, &UInt32Array::from(first))?;
         found.added = RecordBatch::try_new(self.schema.clone(), rows.columns().to_vec())?;
         Ok(found)
     }
 
-    /// Returns the rows that pass.
-    fn by_record_time(
+    /// Returns the rows that pass. The keys of a state from release 0.5 count too, and their timers are ignored.
+    fn without_expiry(
         &self,
         rows: &RecordBatch,
         flow: &mut Flow<'_>,
     ) -> Result<Vec<u32>, StepError> {
-        let kept = flow.time.dedupe_within / 1000;
+        // A worker of release 0.5 can take the view over, and reads when a key with event time closes.
+        let mut closes = Vec::new();
+        if self.time.is_some() {
+            codec::write_integer(i64::MAX.into(), &mut closes);
+        }
+        let closes = Bytes::from(closes);
+        let keys = RowWriter::new(rows.columns().iter().take(self.key))?;
+        let mut first = Vec::new();
+        for (at, row) in (0_u32..).zip(0..rows.num_rows()) {
+            let mut entry = self.entry(0);
+            keys.write(row, &mut entry);
+            if flow.state.get(&entry).is_none() {
+                flow.state.put(entry.into(), closes.clone());
+                first.push(at);
+            }
+        }
+        Ok(first)
+    }
+
+    /// Returns the rows that pass. `within` is in microseconds.
+    fn by_record_time(
+        &self,
+        within: i64,
+        rows: &RecordBatch,
+        flow: &mut Flow<'_>,
+    ) -> Result<Vec<u32>, StepError> {
+        let kept = within / 1000;
         let clock = self.clock(flow)?;
         self.forget(
             clock.reached - (kept + MINUTE - 1) / MINUTE,

@@ -78,26 +78,9 @@ fn read_steps(shell: &Shell) -> (String, Vec<Ports>, Vec<Step>) {
     (options, ports, steps)
 }
 
-/// `DISTINCT ON` remembers a key for a day. So the duplicates of this step must have the time of their archive, whenever the test runs.
-fn backdate_sales(step: &mut Step) {
-    const RECORDED_MS: i64 = 1_799_174_174_000;
-    if matches!(&step.action, Action::Run(line) if line.starts_with("mainstem produce sales")) {
-        let saved = step.input.lines().map(|value| {
-            let key = value.parse::<Value>().unwrap()["shop"].to_string();
-            let record = json!({"mainstem_record": 1, "partition": 0, "timestamp": RECORDED_MS, "key": key, "value": value, "headers": []});
-            record.to_string() + "\n"
-        });
-        step.input = saved.collect();
-        step.action = Action::Run("mainstem produce sales --format lossless".to_owned());
-    }
-}
-
 fn check(archive: &str, grows: bool) {
     let mut shell = unpack(archive);
-    let (options, ports, mut steps) = read_steps(&shell);
-    if archive == "5/expired.zip" {
-        steps.iter_mut().for_each(backdate_sales);
-    }
+    let (options, ports, steps) = read_steps(&shell);
     if grows || !ports.is_empty() {
         cluster::start(&mut shell, &options, &ports);
     } else {

@@ -29,7 +29,7 @@ use mainstem_syntax::statement::{
 };
 use mainstem_views::body::ViewBody;
 use mainstem_views::decode::SchemaWidening;
-use mainstem_views::limits::{DEDUPE_WITHIN, IDLE_TIME};
+use mainstem_views::limits::IDLE_TIME;
 use mainstem_views::registry::sql_error;
 
 use crate::limits::COMMIT_GROUP_CHARS;
@@ -47,8 +47,8 @@ pub(crate) struct View {
     pub(crate) dead_letters: String,
     /// How long windows stay open after their end, in microseconds.
     pub(crate) lateness: i64,
-    /// How long `DISTINCT ON` stores a key, in microseconds.
-    dedupe_within: i64,
+    /// How long `DISTINCT ON` stores a key, in microseconds. `None`: forever.
+    dedupe_within: Option<i64>,
     /// How long joins and distinct aggregates store the rows of a source, in microseconds.
     pub(crate) ttl: Option<i64>,
     /// When a silent partition stops holding the watermark back. `None`: never.
@@ -137,7 +137,7 @@ impl View {
     ) -> Result<Self, SqlError> {
         let dead_letters = options.dead_letters(name);
         let lateness = options.span("lateness")?.unwrap_or(0);
-        let dedupe_within = options.span("dedupe.within")?.unwrap_or(DEDUPE_WITHIN);
+        let dedupe_within = options.span("dedupe.within")?;
         let ttl = state_ttl(&mut options)?;
         let idle = idle_time(&mut options)?;
         let reconcile = mainstem_exec::view_ends::interval(&mut options)?;

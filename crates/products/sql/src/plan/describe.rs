@@ -44,10 +44,10 @@ pub(super) fn describe(walker: &Walker) -> Vec<Explained> {
             plan: format!("First row of each key\n  {}", walker.relations[*relation].name),
             key: names(&walker.relations[*relation], &columns[..*key]),
             state: format!(
-                "keys for dedupe.within (24 hours by default), by {} time",
+                "every key, or with dedupe.within those of that period of {} time",
                 if time.is_some() { "event" } else { "record" }
             ),
-            guarantee: "copies have no effect if they come within that time".to_owned(),
+            guarantee: "copies have no effect while their key is stored".to_owned(),
         },
     });
     sources.iter().map(source).chain(stages).collect()

@@ -72,7 +72,7 @@ fn windows_equal_the_batch_answer_without_late_rows() {
         let replay = feed(replay, &records, 30, &mut rng);
         assert_eq!(rows(&replay.written), wanted, "{sql}{changes}");
         assert_eq!(live.late, replay.late, "{sql}");
-        // Only the layout and the table are left. DISTINCT ON keeps its keys for a day.
+        // Only the layout and the table are left. DISTINCT ON keeps its keys.
         let left = live.entries().max(replay.entries());
         assert!(
             left <= 1 + names().len() || sql.contains("ON (id)"),

@@ -23,6 +23,7 @@ impl Dedupe {
     pub(super) fn by_event_time(
         &self,
         time: DedupeTime,
+        within: i64,
         rows: &RecordBatch,
         flow: &mut Flow<'_>,
     ) -> Result<Vec<u32>, StepError> {
@@ -41,7 +42,7 @@ impl Dedupe {
                 Some(time) => (time, time),
                 None => (tickets.event_time(row, flow), tickets.watermark(row, flow)),
             };
-            let closes = time.saturating_add(flow.time.dedupe_within + 1);
+            let closes = time.saturating_add(within + 1);
             if closes <= watermark {
                 tickets.report_late(row, flow);
                 continue;

@@ -1,10 +1,34 @@
-//! A view keeps the first copy of an event, and remembers its key for a day.
+//! A view keeps the first copy of an event, and stores its key forever, or for `dedupe.within`.
 
 use super::*;
 
+const QUERY: &str = "SELECT DISTINCT ON (k) k, x FROM s";
+
+fn within_a_day() -> Running {
+    let mut view = Running::new(QUERY);
+    view.body.dedupe_within = Some(mainstem_rows::limits::DAY);
+    view
+}
+
+/// The first key is stored with a timer, as release 0.5 did by default.
+#[test]
+fn by_default_a_copy_never_counts() {
+    let mut view = within_a_day();
+    view.step(&[event(1, 7, "first")]);
+    view.body = Running::new(QUERY).body;
+    view.step(&[event(2, 8, "first")]);
+    for day in [3, 3, 400, 400] {
+        view.step(&[
+            event(day * 86_400, 7, "copy"),
+            event(day * 86_400, 8, "copy"),
+        ]);
+    }
+    assert_eq!(view.written, 2);
+}
+
 #[test]
 fn the_first_copy_wins_for_a_day() {
-    let mut view = Running::new("SELECT DISTINCT ON (k) k, x FROM s");
+    let mut view = within_a_day();
     let hour = 3600;
     view.step(&[event(1, 7, "first"), event(2, 7, "copy")]);
     assert!(
@@ -37,7 +61,7 @@ fn wrong_clocks_do_not_let_copies_count_twice() {
         &[(day, 1), (9 * day, 2), (day, 1), (day, 2), (day, 1)],
     ];
     for script in scripts {
-        let mut view = Running::new("SELECT DISTINCT ON (k) k, x FROM s");
+        let mut view = within_a_day();
         view.now = now * 1000;
         for (time, k) in script {
             view.step(&[event(*time, *k, "x")]);
@@ -50,7 +74,7 @@ fn wrong_clocks_do_not_let_copies_count_twice() {
 /// A replay brings many minutes at once, and the keys of a day ago must still go.
 #[test]
 fn the_state_has_the_keys_of_a_day() {
-    let mut view = Running::new("SELECT DISTINCT ON (k) k, x FROM s");
+    let mut view = within_a_day();
     for day in 0..6 {
         for part in 0..4 {
             let hours = (0..6).flat_map(|hour| (0..500).map(move |row| (hour, row)));

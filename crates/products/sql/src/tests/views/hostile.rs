@@ -346,7 +346,7 @@ fn only_distinct_on_forgets_keys() {
         .expect(rows);
         let mut stages = body.explain().iter();
         assert_eq!(
-            stages.any(|stage| stage.state.contains("24 hours")),
+            stages.any(|stage| stage.state.contains("dedupe.within")),
             forgets,
             "{rows}"
         );

@@ -165,7 +165,7 @@ fn distinct_on_drops_keys_by_event_time() {
     let records = script.map(|(id, time)| event(id, 0, time));
     for size in [1, 3, 8] {
         let mut view = Running::new("SELECT DISTINCT ON (id) id FROM o WHERE id > 0", &topics());
-        view.body.dedupe_within = 10_000_000;
+        view.body.dedupe_within = Some(10_000_000);
         view.step(&reach(END)[1..]);
         for step in records.chunks(size) {
             view.step(step);
@@ -174,6 +174,24 @@ fn distinct_on_drops_keys_by_event_time() {
         view.step(&reach(END));
         assert_eq!(view.entries(), 1);
     }
+}
+
+/// The first step stores a key with a timer, as release 0.5 did by default.
+#[test]
+fn distinct_on_keeps_keys_with_event_time_by_default() {
+    let mut view = Running::new("SELECT DISTINCT ON (id) id FROM o WHERE id > 0", &topics());
+    let default = view.body.dedupe_within.replace(10_000_000);
+    view.step(&[event(1, 0, 0)]);
+    view.body.dedupe_within = default;
+    view.step(&[event(2, 0, 0)]);
+    let days = 3 * 86_400_000;
+    let later = |record| Record {
+        timestamp: days,
+        ..record
+    };
+    view.step(&reach(days).map(later));
+    view.step(&[event(1, 0, days), event(2, 0, days), event(3, 0, 0)].map(later));
+    assert_eq!((view.written.len(), view.late.len()), (3, 0));
 }
 
 #[test]
