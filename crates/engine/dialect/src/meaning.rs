@@ -81,6 +81,8 @@ pub enum Edition {
     PostgreSql,
     /// The same rules. Where a stage exists whose cost follows the change, the view uses it, and so stores something else.
     Incremental,
+    /// The same, and a plain join of a source with a table loses no event. In earlier editions, it is a lookup.
+    Complete,
 }
 
 /// A query that is ready for the optimizer.
@@ -166,7 +168,7 @@ async fn plan_once(
     };
     let (plan, is_rewritten) = match edition {
         Edition::DataFusion => (plan, false),
-        Edition::PostgreSql | Edition::Incremental => rewrite::correct(plan, &mut warnings)?,
+        _ => rewrite::correct(plan, &mut warnings)?,
     };
     Ok(AnalysedPlan {
         written,

@@ -23,6 +23,7 @@ use datafusion::sql::sqlparser::ast::TableFactor;
 use datafusion::sql::sqlparser::tokenizer::Span;
 
 use crate::limits::{CUMULATE_STEPS_MAX, HOPS_MAX};
+pub use as_of::is_looked_up;
 pub use bound::{Bound, WindowBoundPart};
 pub(crate) use clauses::lower;
 pub use clauses::{Declared, mark};

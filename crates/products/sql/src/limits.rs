@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+/// The parts of an expression that a view moves below its joins. Each projection on the way can multiply them.
+pub const INLINED_NODES_MAX: usize = 256;
 /// A query that names more keys scans the topic.
 pub const LOOKUP_KEYS_MAX: usize = 10_000;
 /// A session's plain lookups check this often that the definition is the same, and that the index has all records.

@@ -12,6 +12,7 @@ mod fragment;
 mod group;
 mod interval;
 mod join;
+mod join_totals;
 mod joined;
 mod key;
 mod known;
@@ -30,6 +31,7 @@ mod scalar;
 mod sessions;
 mod sliding;
 mod small;
+mod stream_joins;
 mod time;
 mod top;
 mod totals;
@@ -68,6 +70,7 @@ use mainstem_views::body::{Tap, ViewBody};
 use mainstem_views::calls::SharedCallResults;
 use mainstem_views::planned::ViewPlan;
 pub(crate) use result::{columns, storable};
+use stream_joins::StreamJoin;
 use walk::{Relation, Walker, failed};
 
 #[cfg(test)]
@@ -112,7 +115,7 @@ pub fn view(
     topics: &BTreeMap<String, TopicSchema>,
     topic: &str,
 ) -> Result<(ViewBody, TopicSchema), SqlError> {
-    view_by(query, topics, topic, Edition::Incremental)
+    view_by(query, topics, topic, Edition::Complete)
 }
 
 pub(crate) fn view_by(
@@ -131,7 +134,7 @@ pub(crate) fn tapped_view(
     topics: &BTreeMap<String, TopicSchema>,
     tap: Tap,
 ) -> Result<(ViewBody, TopicSchema), SqlError> {
-    let plan = plan_now(query, topics, Edition::Incremental.into(), false)?;
+    let plan = plan_now(query, topics, Edition::Complete.into(), false)?;
     Ok(ViewBody::new(plan, topics, "", Some(tap)))
 }
 
@@ -199,6 +202,7 @@ pub(crate) async fn plan(
         needed: edition.min(Edition::PostgreSql),
         doubt,
         ttl,
+        stream_join: StreamJoin::Once,
     };
     walker.follow(processing);
     let ticketed = walker.walk(&plan)?;
@@ -257,7 +261,9 @@ async fn optimized(
     edition: Edition,
 ) -> datafusion::common::Result<AnalysedPlan> {
     let with_system_columns = names_system_column(query);
-    mainstem_dialect::window::Declared::new(query, topics).install(context);
+    let mut declared = mainstem_dialect::window::Declared::new(query, topics);
+    declared.is_view = true;
+    declared.install(context);
     let mut state = context.state();
     let mut query = Box::new(query.clone());
     if with_system_columns {

@@ -2,16 +2,18 @@
 //!
 //! Only the key and the time choose the version. The join's condition is checked afterwards, or it would select an older version that fits.
 
+use std::any::Any;
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::DataType;
+use datafusion::arrow::datatypes::{DataType, SchemaRef};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{JoinType, Result};
 use datafusion::datasource::empty::EmptyTable;
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{
     BinaryExpr, Expr, ExprSchemable, Extension, Join, LogicalPlan, LogicalPlanBuilder, Operator,
-    ident, lit, try_cast, when,
+    TableSource, ident, lit, try_cast, when,
 };
 use datafusion::sql::sqlparser::ast::{
     self, BinaryOperator, JoinConstraint, JoinOperator, TableFactor, TableVersion,
@@ -23,10 +25,38 @@ use mainstem_syntax::statement::call;
 use super::marker::Marker;
 use super::versions::{self, DELETED, SINCE};
 use super::{Declared, Pairing, ProcessingTime, renamed};
+use crate::tree::Tree;
 
 pub(super) const MARKER: &str = "$as_of";
 const EXAMPLE: &str =
     "FROM orders o JOIN rates FOR SYSTEM_TIME AS OF o.ts r ON r.currency = o.currency";
+
+/// A table that is read as of a processing time. The optimizer moves joins and conditions, but keeps the source of a scan.
+struct LookedUp(SchemaRef);
+
+impl TableSource for LookedUp {
+    fn schema(&self) -> SchemaRef {
+        self.0.clone()
+    }
+}
+
+/// True for a scan that a view joins `FOR SYSTEM_TIME AS OF` a processing time.
+pub fn is_looked_up(node: &LogicalPlan) -> bool {
+    matches!(node, LogicalPlan::TableScan(scan) if (&*scan.source as &dyn Any).is::<LookedUp>())
+}
+
+fn looked_up(side: LogicalPlan) -> Result<LogicalPlan> {
+    let marked = side.rewrite_up(|node| {
+        Ok(match node {
+            LogicalPlan::TableScan(mut scan) => {
+                scan.source = Arc::new(LookedUp(scan.source.schema()));
+                Transformed::yes(LogicalPlan::TableScan(scan))
+            }
+            other => Transformed::no(other),
+        })
+    });
+    Ok(marked?.data)
+}
 
 /// Moves the clause into the condition of its join.
 pub(super) fn mark(tables: &mut ast::TableWithJoins) {
@@ -73,7 +103,12 @@ pub(super) fn lower(join: &Join, declared: &Declared) -> Result<Option<LogicalPl
                 error.hint("declare it as a TABLE with a PRIMARY KEY"),
             ));
         }
+        let right = match declared.is_view {
+            true => Arc::new(looked_up(LogicalPlan::clone(&join.right))?),
+            false => join.right.clone(),
+        };
         return Ok(Some(LogicalPlan::Join(Join {
+            right,
             filter: Some(condition),
             ..join.clone()
         })));
@@ -117,7 +152,7 @@ fn paired(
     let Some((name, table)) = table.filter(|(_, table)| table.has_versions()) else {
         let error =
             SqlError::new("FOR SYSTEM_TIME AS OF an event time needs a TABLE with a WATERMARK");
-        return Err(refusal(error.hint("declare one over the topic, with WATERMARK FOR the time of a change; without the clause, a JOIN looks up the current row")));
+        return Err(refusal(error.hint("declare one over the topic, with WATERMARK FOR the time of a change; for the current row, write AS OF PROCTIME()")));
     };
     let (keys, primary_key): (Vec<Expr>, Vec<Expr>) = table
         .primary_key

@@ -28,6 +28,8 @@ pub struct Declared {
     pub(super) topics: BTreeMap<String, TopicSchema>,
     /// Readers for the versions of TABLEs. Only a finite query has them.
     pub versions: BTreeMap<String, Arc<dyn TableProvider>>,
+    /// True for a view. It replaces the readers of its tables, so [`super::is_looked_up`] can use them as marks.
+    pub is_view: bool,
 }
 
 impl Declared {
@@ -40,6 +42,7 @@ impl Declared {
                 .map(|(name, rows)| (name.clone(), rows.clone()))
                 .collect(),
             versions: BTreeMap::new(),
+            is_view: false,
         }
     }
 

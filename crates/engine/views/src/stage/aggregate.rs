@@ -39,7 +39,7 @@ pub struct AggregateCall {
     pub function: TotalFunction,
     /// The column of its argument. `None` counts all rows.
     pub argument: Option<usize>,
-    /// The column of its FILTER, or of the factor from [`super::Distinct`].
+    /// The column of its FILTER, or of a factor: how often each row counts.
     pub filter: Option<usize>,
     /// The columns that sort the rows for [`TotalFunction::Pick`].
     pub order: Vec<(usize, SortOptions)>,

@@ -17,9 +17,30 @@ pub(super) struct Whole {
     carry: i64,
 }
 
+/// The bits of a weight without its sign, the lowest first.
+fn bits(weight: i64) -> impl Iterator<Item = bool> {
+    let times = weight.unsigned_abs();
+    (0..u64::BITS - times.leading_zeros()).map(move |bit| (times >> bit) & 1 == 1)
+}
+
 impl Whole {
     /// Adds a value, or takes it back if `weight` is -1.
     pub(super) fn add(&mut self, value: i128, weight: i64) {
+        if weight.unsigned_abs() == 1 {
+            return self.add_once(value, weight);
+        }
+        // The product may need more than 128 bits.
+        let mut term = Self::default();
+        term.add_once(value, weight);
+        for is_set in bits(weight) {
+            if is_set {
+                self.merge(&term);
+            }
+            term.merge(&term.clone());
+        }
+    }
+
+    fn add_once(&mut self, value: i128, weight: i64) {
         let (sum, has_wrapped) = match weight < 0 {
             true => self.wrapped.overflowing_sub(value),
             false => self.wrapped.overflowing_add(value),
@@ -31,7 +52,7 @@ impl Whole {
     }
 
     pub(super) fn merge(&mut self, other: &Self) {
-        self.add(other.wrapped, 1);
+        self.add_once(other.wrapped, 1);
         self.carry += other.carry;
     }
 
@@ -62,8 +83,18 @@ pub(super) struct Real {
 }
 
 impl Real {
+    /// Adds a value `weight` times. It sums doublings, because a product would be rounded.
+    pub(super) fn add(&mut self, mut value: f64, weight: i64) {
+        for is_set in bits(weight) {
+            if is_set {
+                self.add_once(value, weight.signum());
+            }
+            value *= 2.0;
+        }
+    }
+
     /// Adds a value, or takes it back if `weight` is -1.
-    pub(super) fn add(&mut self, value: f64, weight: i64) {
+    fn add_once(&mut self, value: f64, weight: i64) {
         let signed = if weight < 0 { -value } else { value };
         match value {
             _ if value.is_nan() => self.special[0] += weight,

@@ -16,6 +16,8 @@ pub enum TotalFunction {
     /// That of decimals is cut or rounded, by the view's edition.
     Average {
         is_rounded: bool,
+        /// Each argument is the sum of as many values as its factor says.
+        adds_sums: bool,
     },
     Min,
     Max,
@@ -195,7 +197,7 @@ impl Total {
                 let sum = sum.value().ok_or(RANGE)?;
                 let value = match (function, data_type) {
                     // The result has four more digits after the point.
-                    (TotalFunction::Average { is_rounded }, _) => {
+                    (TotalFunction::Average { is_rounded, .. }, _) => {
                         let (sum, count) =
                             (sum.checked_mul(10_000).ok_or(RANGE)?, i128::from(*count));
                         let goes_up = is_rounded && 2 * (sum % count).abs() >= count;

@@ -160,7 +160,7 @@ impl View {
             retention: None,
             commit_group: None,
             surroundings: Surroundings::default(),
-            edition: Edition::Incremental,
+            edition: Edition::Complete,
             stores_sources: false,
         })
     }

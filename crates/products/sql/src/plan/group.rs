@@ -28,13 +28,16 @@ impl Walker {
             let hint = "write one view for each of them";
             return Err(unsupported("GROUPING SETS, CUBE or ROLLUP").hint(hint));
         }
-        if let Some(merged) = self.merging(aggregate) {
-            return merged;
+        if let Some(planned) = self
+            .before_join(aggregate)
+            .or_else(|| self.merging(aggregate))
+        {
+            return planned;
         }
         if let Some(rewritten) = with_plain_groups(aggregate)? {
             return self.walk(&rewritten);
         }
-        let input = self.walk(&aggregate.input)?;
+        let (input, joins) = self.search_joins(&aggregate.input)?;
         let schema = input.plan.schema().clone();
         let groups = indexes(&schema, &aggregate.group_expr);
         let is_stream = !input.growth.is_bounded && input.growth.is_append_only;
@@ -47,21 +50,41 @@ impl Walker {
         if let Some(window) = closing_column(&input, &groups, |it| it.windows.is_some()) {
             return self.window_groups(aggregate, input, &groups, window);
         }
-        if is_stream && let Some(firsts) = top::sorted_firsts(aggregate) {
-            return self.best_rows(aggregate, input, &groups, firsts);
+        // The latest row of each key is a ranking. An aggregate that needs all rows of a stream is refused, also after a join.
+        let is_ranking = self.is_distinct_on(aggregate) && top::sorted_firsts(aggregate).is_some();
+        if let Some(savepoint) = joins.filter(|_| !is_ranking)
+            && (top::sorted_firsts(aggregate).is_some()
+                || self.small_calls(aggregate, &input, is_stream).is_some()
+                || self.distinct_calls(aggregate, &input).is_some())
+        {
+            return self.following_tables(aggregate, savepoint);
         }
-        let has_rows = input.growth.is_bounded && input.key_is_in(&groups);
+        self.unwindowed(aggregate, input, &groups)
+    }
+
+    /// An aggregate whose groups never close.
+    pub(super) fn unwindowed(
+        &mut self,
+        aggregate: &Aggregate,
+        input: Fragment,
+        groups: &[usize],
+    ) -> Result<Fragment, SqlError> {
+        let is_stream = !input.growth.is_bounded && input.growth.is_append_only;
+        if is_stream && let Some(firsts) = top::sorted_firsts(aggregate) {
+            return self.best_rows(aggregate, input, groups, firsts);
+        }
+        let has_rows = input.growth.is_bounded && input.key_is_in(groups);
         if (!has_rows || input.has_shared_keys())
             && let Some(calls) = self.small_calls(aggregate, &input, is_stream)
             && (!has_rows || self.takes_new_stage())
         {
-            return self.totals(aggregate, input, &groups, calls);
+            return self.totals(aggregate, input, groups, calls);
         }
         if let Some(calls) = self.distinct_calls(aggregate, &input) {
-            return self.totals(aggregate, input, &groups, calls);
+            return self.totals(aggregate, input, groups, calls);
         }
         self.doubt_order(aggregate);
-        aggregated(aggregate, self.grouped(input, &groups, "GROUP BY")?)
+        aggregated(aggregate, self.grouped(input, groups, "GROUP BY")?)
     }
 
     pub(super) fn window(&mut self, window: &Window) -> Result<Fragment, SqlError> {
@@ -240,7 +263,7 @@ fn partitions(window: &Window, schema: &DFSchema) -> Vec<Vec<usize>> {
         .collect()
 }
 
-fn indexes(schema: &DFSchema, columns: &[Expr]) -> Vec<usize> {
+pub(super) fn indexes(schema: &DFSchema, columns: &[Expr]) -> Vec<usize> {
     columns
         .iter()
         .filter_map(|expr| index_of(schema, expr))

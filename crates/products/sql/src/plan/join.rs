@@ -11,9 +11,10 @@ use mainstem_syntax::error::SqlError;
 
 use super::fragment::Fragment;
 use super::joined::{Pairs, joined, linear};
+use super::stream_joins::StreamJoin;
 use super::ttl::suggest_ttl;
 use super::unsupported;
-use super::walk::{Walker, failed, index_of};
+use super::walk::{Relation, Walker, failed, index_of};
 
 /// The start of the names of columns that [`with_plain_keys`] adds.
 const JOINED_BY: &str = "joined by";
@@ -34,6 +35,18 @@ impl Walker {
                 Err(_) if self.ttl.is_some() => self.retained_join(join, left, right),
                 planned => planned,
             };
+        }
+        let stream = [&mut left, &mut right]
+            .into_iter()
+            .find(|it| !it.growth.is_bounded);
+        // Under state.ttl, a stream whose rows change has its own join.
+        if let Some(stream) = stream.filter(|it| it.growth.is_append_only || self.ttl.is_none()) {
+            match self.stream_join {
+                StreamJoin::Once | StreamJoin::Found => {}
+                StreamJoin::Searching => self.stream_join = StreamJoin::Found,
+                StreamJoin::Stored => *stream = self.stored(stream.clone())?,
+                StreamJoin::Retained => return self.retained_join(join, left, right),
+            }
         }
         match check_streams(join.join_type, &left, &right)
             .and_then(|()| self.check_lookup(join, &left, &right))
@@ -117,16 +130,7 @@ impl Walker {
             (false, true) => &join.right,
             _ => return Ok(()),
         };
-        let mut source = None;
-        let found = side.walk(|node| {
-            if let LogicalPlan::TableScan(scan) = node {
-                let mut sources = self.relations.iter().filter(|it| !it.growth.is_bounded);
-                source = source.or(sources.find(|it| it.name == scan.table_name.table()));
-            }
-            Ok(TreeNodeRecursion::Continue)
-        });
-        found.map_err(failed)?;
-        source.map_or(Ok(()), |source| {
+        self.source_in(side).map_or(Ok(()), |source| {
             let message = format!(
                 "this join of a SOURCE would miss the records of SOURCE {} that come later",
                 source.name
@@ -134,6 +138,20 @@ impl Walker {
             let hint = "declare the joining source as a TABLE with a PRIMARY KEY; or, to look up the totals so far, make them a view of their own";
             Err(SqlError::new(message).hint(hint))
         })
+    }
+
+    /// A SOURCE that a plan reads.
+    pub(super) fn source_in(&self, plan: &LogicalPlan) -> Option<&Relation> {
+        let mut source = None;
+        // The closure never fails, so the walk can't either.
+        let _ = plan.walk(|node| {
+            if let LogicalPlan::TableScan(scan) = node {
+                let mut sources = self.relations.iter().filter(|it| !it.growth.is_bounded);
+                source = source.or(sources.find(|it| it.name == scan.table_name.table()));
+            }
+            Ok(TreeNodeRecursion::Continue)
+        });
+        source
     }
 
     /// True if a fragment has a key already, or if it reads a TABLE that can be stored by these columns.

@@ -225,7 +225,7 @@ fn below(aggregate: &Aggregate) -> Option<(Vec<&LogicalPlan>, &LogicalPlan)> {
 }
 
 /// Turns an expression over a projection or alias into one over its input.
-fn inlined(expr: Expr, node: &LogicalPlan) -> Option<Expr> {
+pub(super) fn inlined(expr: Expr, node: &LogicalPlan) -> Option<Expr> {
     let inlined = expr.rewrite_up(|part| {
         let Expr::Column(name) = &part else {
             return Ok(Transformed::no(part));

@@ -103,6 +103,7 @@ pub(super) fn call(expr: &Expr, schema: &DFSchema, may_sketch: bool) -> Option<P
         "sum" if is_number => TotalFunction::Sum,
         "avg" if is_number => TotalFunction::Average {
             is_rounded: is_rounded(&call.func),
+            adds_sums: false,
         },
         "min" if is_plain => TotalFunction::Min,
         "max" if is_plain => TotalFunction::Max,
@@ -184,7 +185,12 @@ impl Walker {
     /// False for `DISTINCT` and `GROUP BY` without aggregates, which must never forget a key. If a query uses no column of a `DISTINCT ON`,
     /// the optimizer turns it into the same plan.
     pub(super) fn may_forget(&self, aggregate: &Aggregate) -> bool {
-        !aggregate.aggr_expr.is_empty() || self.distinct_on.contains(&names(&aggregate.group_expr))
+        !aggregate.aggr_expr.is_empty() || self.is_distinct_on(aggregate)
+    }
+
+    /// True if the optimizer has made this aggregate from a `DISTINCT ON`.
+    pub(super) fn is_distinct_on(&self, aggregate: &Aggregate) -> bool {
+        self.distinct_on.contains(&names(&aggregate.group_expr))
     }
 
     pub(super) fn totals(

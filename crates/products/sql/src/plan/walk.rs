@@ -30,6 +30,7 @@ use super::processing::check_input;
 use super::retained::RetainedSpec;
 use super::running::RunningSpec;
 use super::scalar::ThresholdSpec;
+use super::stream_joins::StreamJoin;
 use super::time::EventTime;
 use super::top::{TopSpec, kept_ranks};
 use super::windows::PerWindow;
@@ -78,6 +79,8 @@ pub(super) struct Walker {
     pub(super) processing: Option<ProcessingTime>,
     /// The option `state.ttl`, in microseconds.
     pub(super) ttl: Option<i64>,
+    /// Set on the way from an aggregate down to its joins.
+    pub(super) stream_join: StreamJoin,
 }
 
 /// What a stage does.
@@ -140,11 +143,21 @@ pub(super) fn index_of(schema: &DFSchema, expr: &Expr) -> Option<usize> {
 impl Walker {
     /// Whether the view takes a stage that stored views of earlier editions lack. Ask only if that stage is taken then.
     pub(super) fn takes_new_stage(&mut self) -> bool {
-        self.needed = self.edition;
-        self.edition == Edition::Incremental
+        self.needed = self.needed.max(self.edition.min(Edition::Incremental));
+        self.edition >= Edition::Incremental
     }
 
     pub(super) fn walk(&mut self, plan: &LogicalPlan) -> Result<Fragment, SqlError> {
+        if self.stream_join != StreamJoin::Once && self.passes_changes(plan) {
+            return self.node(plan);
+        }
+        let outer = std::mem::replace(&mut self.stream_join, StreamJoin::Once);
+        let walked = self.node(plan);
+        self.stream_join = outer;
+        walked
+    }
+
+    fn node(&mut self, plan: &LogicalPlan) -> Result<Fragment, SqlError> {
         self.ranks = self.ranks.or_else(|| kept_ranks(plan));
         match plan {
             LogicalPlan::TableScan(scan) => self.scan(scan),

@@ -37,6 +37,7 @@ mod nested;
 mod ranks;
 mod replay;
 mod running;
+mod stream_joins;
 mod subqueries;
 
 const TOPICS: &str = "

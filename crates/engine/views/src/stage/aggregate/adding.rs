@@ -1,13 +1,13 @@
 //! Adds rows to the totals of their groups, or takes them back.
 
-use datafusion::arrow::array::{Array, Int8Array};
+use datafusion::arrow::array::{Array, Int64Array};
 use mainstem_jobs::{JobState, SmallBytes};
 use mainstem_rows::codec::{self, Corrupt};
 
 use super::arguments::{Argument, Rows};
 use super::{Aggregate, Group};
 use crate::stage::store::prefix;
-use crate::stage::total::Total;
+use crate::stage::total::{Total, TotalFunction};
 
 impl Aggregate {
     /// Adds a batch, call by call. `numbers` has the group of each row.
@@ -66,8 +66,14 @@ impl Aggregate {
         let (argument, filter) = &rows.arguments[at];
         let weight = match filter {
             Some(factors) if factors.is_null(row) || factors.value(row) == 0 => return Ok(()),
-            Some(factors) => weight * i64::from(factors.value(row)),
+            Some(factors) => weight * factors.value(row),
             None => weight,
+        };
+        let times = match self.calls[at].function {
+            TotalFunction::Average {
+                adds_sums: true, ..
+            } => weight.signum(),
+            _ => weight,
         };
         match (&mut group.totals[at], argument) {
             (Total::Count(count), Argument::Any) => *count += weight,
@@ -77,13 +83,13 @@ impl Aggregate {
             (Total::Exact { count, sum }, Argument::Exact(values)) => {
                 if let Some(value) = values[row] {
                     *count += weight;
-                    sum.add(value, weight);
+                    sum.add(value, times);
                 }
             }
             (Total::Real { count, sum }, Argument::Real(values)) => {
                 if let Some(value) = values[row] {
                     *count += weight;
-                    sum.add(value, weight);
+                    sum.add(value, times);
                 }
             }
             (Total::Moments(moments), Argument::Real(values)) => {
@@ -135,12 +141,12 @@ impl Aggregate {
 }
 
 /// The rows of each group, or the sum of their factors.
-fn tally(numbers: &[usize], factors: Option<&Int8Array>, groups: usize) -> Vec<i64> {
+fn tally(numbers: &[usize], factors: Option<&Int64Array>, groups: usize) -> Vec<i64> {
     let mut counts = vec![0; groups];
     match factors {
         Some(factors) => {
             for (number, factor) in numbers.iter().zip(factors) {
-                counts[*number] += i64::from(factor.unwrap_or(0));
+                counts[*number] += factor.unwrap_or(0);
             }
         }
         None => numbers.iter().for_each(|number| counts[*number] += 1),

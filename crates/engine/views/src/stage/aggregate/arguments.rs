@@ -2,7 +2,7 @@
 
 use std::cell::{RefCell, RefMut};
 
-use datafusion::arrow::array::{Array, ArrayRef, AsArray, Int8Array, RecordBatch};
+use datafusion::arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch};
 use datafusion::arrow::compute::{SortOptions, cast};
 use datafusion::arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type};
 use datafusion::arrow::error::ArrowError;
@@ -60,7 +60,7 @@ impl Sorted {
 
 pub(super) struct Rows {
     pub(super) keys: RowWriter,
-    pub(super) arguments: Vec<(Argument, Option<Int8Array>)>,
+    pub(super) arguments: Vec<(Argument, Option<Int64Array>)>,
     scratch: RefCell<Vec<u8>>,
 }
 
@@ -78,7 +78,7 @@ impl Aggregate {
         let argument = |call: &AggregateCall| {
             let filter = call
                 .filter
-                .map(|at| cast(rows.column(at), &DataType::Int8))
+                .map(|at| cast(rows.column(at), &DataType::Int64))
                 .transpose()?;
             let filter = filter.map(|factors| factors.as_primitive().clone());
             let Some(at) = call.argument else {

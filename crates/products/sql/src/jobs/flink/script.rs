@@ -20,6 +20,7 @@ use super::differences::{Difference, Differences};
 use crate::jobs::view::View;
 use crate::limits::FLINK_SCRIPT_BYTES;
 pub(crate) use avro::{Schemas, schemas};
+use mainstem_dialect::meaning::Edition;
 use mainstem_rows::limits::DAY;
 use mainstem_rows::schema::{ColumnType, Format, TopicSchema};
 use mainstem_syntax::error::SqlError;
@@ -84,9 +85,11 @@ impl Script {
         number: u64,
         schemas: &Schemas,
     ) -> Result<Self, SqlError> {
-        if body.has_lookup() {
-            let hint = "give the TABLE a WATERMARK and join it FOR SYSTEM_TIME AS OF the event time, or look up in a view without Flink";
-            return Err(refusal("a lookup of a table's current row").hint(hint));
+        if body.has_lookup() || body.edition == Edition::Complete {
+            let hint = "give the TABLE a WATERMARK and join it FOR SYSTEM_TIME AS OF the event time, or join in a view without Flink";
+            return Err(
+                refusal("a lookup or join of a table's current row for a SOURCE").hint(hint),
+            );
         }
         let prefix = super::prefix(&view.name, number);
         let inputs: BTreeMap<_, _> = relations(&view.query)
