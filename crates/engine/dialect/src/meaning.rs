@@ -81,7 +81,7 @@ pub enum Edition {
     PostgreSql,
     /// The same rules. Where a stage exists whose cost follows the change, the view uses it, and so stores something else.
     Incremental,
-    /// The same, and a plain join of a source with a table loses no event. In earlier editions, it is a lookup.
+    /// The same, and a plain join of a source with a table follows that table, or waits for it. In earlier editions, it is a lookup.
     Complete,
 }
 

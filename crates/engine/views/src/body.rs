@@ -1,6 +1,7 @@
 //! The computation of a view: records in, records out.
 
 mod lost_columns;
+mod origins;
 mod read;
 mod tap;
 mod truncate;
@@ -12,13 +13,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::arrow::error::ArrowError;
-use datafusion::common::HashSet;
 use mainstem_client::RecordList;
 use mainstem_dialect::meaning::{Edition, digits};
 use mainstem_jobs::{
     Body, Clock, Job, JobError, JobState, LogTopic, Output, Relay, SamePartitions, Timing,
 };
-use mainstem_plugin::BadRecord;
 use mainstem_protocol::Str;
 use mainstem_registry::{Registry, RegistryError};
 use mainstem_rows::codec;
@@ -29,10 +28,11 @@ use mainstem_syntax::error::SqlError;
 use crate::calls::SharedCallResults;
 use crate::decode::{RowDecoder, SchemaWidening};
 use crate::limits::IDLE_TIME;
-use crate::pipeline::{LAYOUT, StagePipeline, is_unfinished};
+use crate::pipeline::{LAYOUT, StagePipeline};
 use crate::planned::{ColumnLineage, Explained, ViewPlan};
 use crate::registry::{AvroIds, job_error};
-use crate::stage::{Failed, Place, Stage, StepError};
+use crate::stage::{SourceLogs, Stage, StepError, StepInput};
+use origins::Origins;
 pub use tap::{Tap, Tapped};
 
 /// Why a view can't go on.
@@ -94,6 +94,8 @@ pub struct ViewBody {
     pub is_corrected: bool,
     /// For each source, the index of the record that each row comes from.
     origins: Vec<Vec<usize>>,
+    /// Empty unless a join lets events wait.
+    logs: SourceLogs,
     /// True if this run began without a state, so its decoders have seen every record.
     is_from_start: bool,
     /// When its definition was stored. `None` if it has none.
@@ -162,6 +164,7 @@ impl ViewBody {
             decoders: decoders.collect(),
             relays: relays(&pipeline, topics),
             origins: vec![Vec::new(); pipeline.sources.len()],
+            logs: SourceLogs::new(),
             pipeline,
             topic: Str::from(topic),
             subjects: topic.to_owned(),
@@ -343,35 +346,6 @@ impl ViewBody {
         }
         Ok(())
     }
-
-    /// What a row comes from: a key, or the index of a record.
-    fn origin(&self, place: &Place) -> Result<usize, String> {
-        match place {
-            Place::Key(key) => Err(key.clone()),
-            Place::Row { relation, row } => {
-                let origins = self.origins.get(*relation);
-                Ok(origins
-                    .and_then(|origins| origins.get(*row))
-                    .copied()
-                    .unwrap_or(usize::MAX))
-            }
-        }
-    }
-
-    /// Reports a row that can't be computed: as the record that it comes from, or else by its key.
-    fn reject(&self, failed: &Failed, records: &RecordList, output: &mut Output) {
-        let cause = self.casts.name(&failed.cause);
-        match &failed.place {
-            Place::Key(key) => output.reject_row(Bytes::from(key.clone()), cause),
-            Place::Row { relation, row } => {
-                let origins = self.origins.get(*relation);
-                let record = origins.and_then(|origins| records.get(*origins.get(*row)?));
-                if let Some(record) = record {
-                    output.reject(&record, BadRecord::new(cause));
-                }
-            }
-        }
-    }
 }
 
 /// See [`Timing::relays`].
@@ -422,7 +396,7 @@ impl Body for ViewBody {
     }
 
     fn is_unfinished(&self, state: &JobState) -> bool {
-        is_unfinished(state)
+        self.pipeline.is_unfinished(state)
     }
 
     fn follows_wall_clock(&self) -> bool {
@@ -442,6 +416,7 @@ impl Body for ViewBody {
     }
 
     fn step_size(&mut self, records: &RecordList, inputs: &BTreeMap<Str, LogTopic>) -> usize {
+        self.note_logs(records, inputs);
         self.count_until_truncate(records, inputs)
     }
 
@@ -466,11 +441,22 @@ impl Body for ViewBody {
             true => clocks.now,
             false => clocks.newest.max(clocks.watermark / 1000),
         };
-        let stepped = self.pipeline.step(inputs, (clocks, output.room()), state)?;
+        let input = StepInput {
+            records,
+            origins: &self.origins,
+            logs: &self.logs,
+        };
+        let stepped = self
+            .pipeline
+            .step((inputs, input), (clocks, output.room()), state)?;
+        let origins = Origins {
+            input,
+            released: &stepped.released,
+        };
         self.lost_digits = digits::take_warning().or(self.lost_digits);
         (output.doubts, output.stored_doubts) = (self.doubts(), self.absent_fields());
         if let (Some(changes), None) = (&stepped.changes, &self.tap) {
-            self.write(changes, (records, time), state.threads, output)?;
+            self.write(changes, (origins, time), state.threads, output)?;
         }
         if stepped.is_unfinished {
             output.ask_for_step();
@@ -478,21 +464,8 @@ impl Body for ViewBody {
         output.unmatched = stepped.unmatched;
         let warnings = stepped.warnings.into_iter();
         warnings.for_each(|warning| output.warn(warning));
-        let late: BTreeSet<usize> = stepped
-            .late
-            .iter()
-            .flat_map(|place| self.origin(place))
-            .collect();
-        for record in late.into_iter().filter_map(|at| records.get(at)) {
-            output.set_aside(&record);
-        }
-        let mut rejected = HashSet::new();
-        for failed in &stepped.failed {
-            // A query can read a record several times.
-            if rejected.insert(self.origin(&failed.place)) {
-                self.reject(failed, records, output);
-            }
-        }
+        origins.set_aside(&stepped.late, output);
+        origins.reject(&stepped.failed, &self.casts, output);
         if let Some(tap) = &self.tap {
             tap.set(stepped.changes, output);
         }

@@ -30,6 +30,10 @@ pub const IDLE_TIME: Duration = Duration::from_secs(5);
 pub const CLOSED_MAX: usize = 50_000;
 /// These entries may fill this fraction of a step's output. Their records are larger than they are.
 pub const CLOSED_SHARE: usize = 16;
+/// Waiting events that a join releases in one step. Each can match many rows, and such a step can't be repeated with fewer records.
+pub const RELEASED_MAX: usize = 2048;
+/// Events that begin to wait within so many milliseconds are dropped together: one hour.
+pub const WAITING_MARK_MS: i64 = 60 * 60 * 1000;
 /// Bytes of a join's rows that share one timer.
 pub const TIMER_BYTES: usize = 2048;
 /// Bytes of the rows of one key that share an entry in a join under `state.ttl`.

@@ -15,8 +15,8 @@ use mainstem_syntax::error::SqlError;
 
 use crate::decode::RowDecoder;
 use crate::stage::{
-    Aggregate, Changes, Decoded, Failed, Flow, Place, Relation, RowStore, Stage, StepError,
-    Tickets, Time, unfinished,
+    Aggregate, Changes, Decoded, Failed, Flow, Place, Relation, Released, RowStore, Stage,
+    StepError, StepInput, Tickets, Time, unfinished,
 };
 
 /// The key of the state's entry that has the layout of all others.
@@ -60,6 +60,8 @@ pub struct Stepped {
     pub failed: Vec<Failed>,
     pub late: Vec<Place>,
     pub unmatched: usize,
+    /// The records of earlier steps that tickets and places can lead to.
+    pub(crate) released: Vec<Released>,
     /// More has closed than fits into this step.
     pub(crate) is_unfinished: bool,
     pub warnings: Vec<String>,
@@ -86,6 +88,22 @@ impl StagePipeline {
         self.stages
             .iter()
             .any(|stage| matches!(stage, Stage::Lookup(_)))
+    }
+
+    /// True if events can wait for the rows of a table.
+    pub(crate) fn has_waiting_join(&self) -> bool {
+        self.stages
+            .iter()
+            .any(|stage| matches!(stage, Stage::Lookup(it) if it.waits()))
+    }
+
+    /// True if a step has left work that must be done before the next record.
+    pub(crate) fn is_unfinished(&self, state: &JobState) -> bool {
+        let releases =
+            |stage: &Stage| matches!(stage, Stage::Lookup(it) if it.is_unfinished(state));
+        unfinished(state).is_some()
+            || truncation::is_pending(state)
+            || self.stages.iter().any(releases)
     }
 
     /// True if each row of a source is computed once, when it arrives, and a repeated step gives the same arguments.
@@ -192,23 +210,23 @@ impl StagePipeline {
     /// Fails if a stage changes more than `room` bytes of rows.
     pub fn step(
         &mut self,
-        inputs: Vec<Decoded>,
+        (inputs, origin): (Vec<Decoded>, StepInput<'_>),
         (mut time, room): (Time, usize),
         state: &mut JobState,
     ) -> Result<Stepped, StepError> {
         let Some(processing) = self.processing.clone() else {
-            return self.run(inputs, (time, room), state);
+            return self.run((inputs, origin), (time, room), state);
         };
         let has_rows = inputs.iter().any(|input| input.rows.num_rows() > 0);
         processing::begin_step(&processing, &mut time, state)?;
-        let stepped = self.run(inputs, (time, room), state)?;
+        let stepped = self.run((inputs, origin), (time, room), state)?;
         processing::end_step(&processing, has_rows, state);
         Ok(stepped)
     }
 
     fn run(
         &mut self,
-        inputs: Vec<Decoded>,
+        (inputs, origin): (Vec<Decoded>, StepInput<'_>),
         (time, room): (Time, usize),
         state: &mut JobState,
     ) -> Result<Stepped, StepError> {
@@ -221,6 +239,8 @@ impl StagePipeline {
         let mut flow = Flow {
             threads,
             may_spread,
+            input: origin,
+            released: Vec::new(),
             state,
             relations: Vec::new(),
             event_times: Vec::new(),
@@ -269,6 +289,10 @@ impl StagePipeline {
             flow.check_room(changes.bytes())?;
             flow.finish(changes);
         }
+        self.stepped(flow)
+    }
+
+    fn stepped(&self, mut flow: Flow<'_>) -> Result<Stepped, StepError> {
         let failed = std::mem::take(&mut flow.failed).into_iter();
         let failed = failed.map(|failed| self.placed(failed, &flow));
         let failed = failed.collect::<Result<_, _>>()?;
@@ -282,7 +306,8 @@ impl StagePipeline {
             failed,
             late: flow.late,
             unmatched: flow.unmatched,
-            is_unfinished: flow.is_unfinished || is_unfinished(flow.state),
+            released: flow.released,
+            is_unfinished: flow.is_unfinished || self.is_unfinished(flow.state),
             warnings: flow.warnings,
         })
     }
@@ -293,7 +318,7 @@ impl StagePipeline {
             return Ok(failed);
         };
         let source = self.sources.get(relation);
-        if source.is_some_and(|source| source.store.is_none()) {
+        if relation == Released::SOURCE || source.is_some_and(|source| source.store.is_none()) {
             return Ok(failed);
         }
         let Some(changes) = &flow.relations[relation].changes else {
@@ -306,11 +331,6 @@ impl StagePipeline {
         let place = Place::Key(Cells::new(&key)?.json(0)?);
         Ok(Failed { place, ..failed })
     }
-}
-
-/// True if a step has left work that must be done before the next record.
-pub(crate) fn is_unfinished(state: &JobState) -> bool {
-    unfinished(state).is_some() || truncation::is_pending(state)
 }
 
 /// Turns the line `3 stage 2: k Int64` into `3` and `: k Int64`.

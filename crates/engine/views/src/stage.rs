@@ -36,6 +36,7 @@ mod windowed;
 use datafusion::arrow::array::{BooleanArray, RecordBatch, TimestampMicrosecondArray};
 use datafusion::arrow::error::ArrowError;
 use datafusion::error::DataFusionError;
+use mainstem_client::{BorrowedRecord, RecordList};
 use mainstem_jobs::{JobState, Threads};
 use mainstem_rows::codec::Corrupt;
 
@@ -51,7 +52,7 @@ pub use expiry::Ttl;
 pub use interval::{IntervalJoin, JoinInput, JoinSide, UnmatchedSideRows};
 pub(crate) use keyed::spread::unfinished;
 pub use keyed::{KeyedInput, KeyedStage, RepresentativeRow};
-pub use lookup::{Lookup, Streamed};
+pub use lookup::{Lookup, Released, SourceLogs, Streamed, Waiting};
 pub use moving::{FrameOrder, Moving, MovingInput, Reach};
 pub use retained::{RetainedJoin, RetainedSide, UnmatchedRows};
 pub use row_keys::RowKeys;
@@ -154,9 +155,20 @@ pub struct Relation {
     pub watermarks: Vec<i64>,
 }
 
+/// What the rows of a step come from.
+#[derive(Clone, Copy)]
+pub struct StepInput<'a> {
+    pub(crate) records: &'a RecordList,
+    /// For each topic, the index of the record of each row.
+    pub(crate) origins: &'a [Vec<usize>],
+    pub(crate) logs: &'a SourceLogs,
+}
+
 /// A step on its way through the stages.
 pub struct Flow<'a> {
     pub state: &'a mut JobState,
+    pub(crate) input: StepInput<'a>,
+    pub(crate) released: Vec<Released>,
     /// Those that may run plans.
     pub(crate) threads: Threads,
     /// The topics, then the results of the stages so far.
@@ -166,7 +178,7 @@ pub struct Flow<'a> {
     pub failed: Vec<Failed>,
     /// Rows of sources that came too late.
     pub late: Vec<Place>,
-    /// Rows for which a lookup join has found no row.
+    /// Rows for which a lookup join has found no row at their arrival.
     pub unmatched: usize,
     /// Problems that don't stop the view.
     pub warnings: Vec<String>,
@@ -220,6 +232,17 @@ impl Flow<'_> {
             watermarks,
         });
         Ok(())
+    }
+
+    /// The record of a row. `None` for the rows of a stage.
+    pub(crate) fn record(&self, source: usize, row: usize) -> Option<BorrowedRecord<'_>> {
+        match source {
+            Released::SOURCE => Some(self.released.get(row)?.record.borrowed()),
+            _ => self
+                .input
+                .records
+                .get(*self.input.origins.get(source)?.get(row)?),
+        }
     }
 
     /// Fails if a stage changes more bytes than it may.

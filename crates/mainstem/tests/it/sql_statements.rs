@@ -206,6 +206,13 @@ fn a_view_equals_its_query_or_warns() {
 
 #[test]
 #[ignore = "slow: `cargo tests` runs all tests"]
+fn a_sale_before_its_product_counts() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/joins.txt"));
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_table_takes_updates_and_new_columns() {
     let dir = tempfile::tempdir().unwrap();
     play(dir.path(), include_str!("sql_statements/updates.txt"));

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use datafusion::arrow::error::ArrowError;
 use mainstem_client::RecordList;
-use mainstem_jobs::{Clock, Output, Threads};
+use mainstem_jobs::{Clock, LogTopic, Output, Threads};
+use mainstem_protocol::Str;
 
 use super::ViewBody;
 use crate::stage::{Decoded, Stage, Time};
@@ -59,6 +60,29 @@ impl ViewBody {
                 }
             });
         Ok(decoded.collect())
+    }
+
+    /// Notes which offsets the sources keep. The log end offsets of `inputs` can be older than the records.
+    pub(super) fn note_logs(&mut self, records: &RecordList, inputs: &BTreeMap<Str, LogTopic>) {
+        if !self.pipeline.has_waiting_join() {
+            return;
+        }
+        let sources = self
+            .pipeline
+            .sources
+            .iter()
+            .filter(|it| !it.schema.is_table());
+        for topic in sources.filter_map(|it| inputs.get(&*it.schema.topic)) {
+            for (place, offsets) in topic.places().zip(topic.partitions.values()) {
+                let known = self.logs.entry(place).or_default();
+                *known = offsets.start..offsets.end.max(known.end);
+            }
+        }
+        for run in records.runs() {
+            if let (Some(known), Some(last)) = (self.logs.get_mut(run.place()), run.iter().last()) {
+                known.end = known.end.max(last.offset + 1);
+            }
+        }
     }
 
     /// Why the result may be wrong. Columns that the view doesn't use don't count.

@@ -7,11 +7,12 @@ use bytes::Bytes;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::error::ArrowError;
 use datafusion::common::HashMap;
-use mainstem_client::{NewRecord, RecordList};
+use mainstem_client::NewRecord;
 use mainstem_jobs::{Output, SmallBytes, Threads};
 use mainstem_protocol::Str;
 use mainstem_rows::encode::Cells;
 
+use super::origins::Origins;
 use super::{BodyError, ViewBody};
 use crate::limits::OUTPUT_UNCOUNTED_BYTES;
 use crate::pieces::{Room, joined};
@@ -26,7 +27,7 @@ struct Added<'a> {
     avro: Option<AvroIds>,
     /// See [`ViewBody::by_record`].
     order: Vec<(Option<usize>, usize)>,
-    records: &'a RecordList,
+    origins: Origins<'a>,
     timestamp: i64,
     /// The keys of the removed rows, and whether an added row has each.
     old_keys: HashMap<&'a [u8], AtomicBool>,
@@ -53,7 +54,7 @@ impl Added<'_> {
                     if let Some(is_added) = self.old_keys.get(key.unwrap_or_default()) {
                         is_added.store(true, Relaxed);
                     }
-                    let from = record.and_then(|at| self.records.get(at));
+                    let from = record.and_then(|at| self.origins.record(at));
                     output.write(&NewRecord {
                         topic: self.topic,
                         partition: from.map(|record| record.partition),
@@ -77,7 +78,7 @@ impl ViewBody {
     pub(super) fn write(
         &self,
         changes: &Changes,
-        (records, timestamp): (&RecordList, i64),
+        (origins, timestamp): (Origins<'_>, i64),
         threads: Threads,
         output: &mut Output,
     ) -> Result<(), BodyError> {
@@ -103,8 +104,8 @@ impl ViewBody {
             keys: rows.project(&self.key)?,
             rows,
             avro,
-            order: self.by_record(&changes.added),
-            records,
+            order: self.by_record(&changes.added, origins),
+            origins,
             timestamp,
             old_keys: old_keys
                 .iter()
@@ -143,14 +144,14 @@ impl ViewBody {
     }
 
     /// If the view keeps partitions: the index of each row's record, and the row. Sorted, because a union or lookup can reorder rows.
-    fn by_record(&self, rows: &RecordBatch) -> Vec<(Option<usize>, usize)> {
+    fn by_record(&self, rows: &RecordBatch, origins: Origins<'_>) -> Vec<(Option<usize>, usize)> {
         if self.follows.is_none() {
             return Vec::new();
         }
         let tickets = Tickets::new(rows, Some(self.columns.fields().len()));
         let record = |row| {
             let (source, row) = tickets.origin(row)?;
-            self.origins.get(source)?.get(row).copied()
+            origins.number(source, row)
         };
         let mut order: Vec<_> = (0..rows.num_rows()).map(|row| (record(row), row)).collect();
         order.sort_unstable();

@@ -21,7 +21,7 @@ use mainstem_rows::encode::Cells;
 use super::difference::Difference;
 use super::run::Runner;
 use super::store::{PREFIX, RowReader, RowStore, Touched};
-use super::{Changes, Flow, StepError};
+use super::{Changes, Flow, Relation, StepError};
 use crate::limits::KEY_ROWS;
 use spread::unfinished;
 use work::Work;
@@ -117,8 +117,20 @@ impl KeyedInput {
         }
     }
 
+    /// The entries that changed in this step. `own` is what [`Self::store`] has returned.
+    pub(super) fn touched<'a>(
+        &self,
+        own: &'a [Touched],
+        relations: &'a [Relation],
+    ) -> &'a [Touched] {
+        match self.rows {
+            Rows::Shared => &relations[self.relation].touched,
+            Rows::Own(_) => own,
+        }
+    }
+
     /// The bytes of the key in an entry's key.
-    fn key_of<'a>(&self, entry: &'a [u8]) -> Result<&'a [u8], Corrupt> {
+    pub(super) fn key_of<'a>(&self, entry: &'a [u8]) -> Result<&'a [u8], Corrupt> {
         let bytes = entry.get(PREFIX..).ok_or(Corrupt)?;
         if self.is_unique {
             return Ok(bytes);
@@ -128,6 +140,14 @@ impl KeyedInput {
             rest = kind.skip(rest)?;
         }
         Ok(&bytes[..bytes.len() - rest.len()])
+    }
+
+    /// True if a key has rows now.
+    pub(super) fn has(&self, key: &[u8], state: &JobState) -> bool {
+        state
+            .scan(&[&self.entry[..PREFIX], key].concat())
+            .next()
+            .is_some()
     }
 
     /// Reads the rows of a key as they are now. False if it has none.
@@ -312,10 +332,7 @@ impl KeyedStage {
             .inputs
             .iter()
             .zip(own)
-            .map(|(input, own)| match input.rows {
-                Rows::Shared => &flow.relations[input.relation].touched[..],
-                Rows::Own(_) => own,
-            });
+            .map(|(input, own)| input.touched(own, &flow.relations));
         let touched: Vec<&[Touched]> = touched.collect();
         let keys = Keys::new(&self.inputs, &touched)?;
         let spread = match flow.may_spread {

@@ -1,18 +1,18 @@
 //! A ticket leads from a row back to the record that it comes from, through filters, unions and lookups.
 //!
 //! A stage needs it to judge a row by the watermark of its own partition, and to put the record aside if it's late. A ticket is valid only
-//! during its step, so it's never stored.
+//! during its step, so an event that has waited in a join gets a new one.
 //!
 //! Under `state.ttl`, the row of a stage can have a stamp instead: a ticket that leads to no record, and holds the row's event time.
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::{Array, AsArray, Int64Array, RecordBatch};
+use datafusion::arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch};
 use datafusion::arrow::datatypes::{Int64Type, SchemaRef};
 use datafusion::arrow::error::ArrowError;
 use mainstem_jobs::Clock;
 
-use super::{Flow, Place};
+use super::{Flow, Place, Released};
 
 /// The low bits of a ticket have the row, and the others have the source.
 const ROW_BITS: u32 = 32;
@@ -34,6 +34,14 @@ impl Tickets {
         let mut columns = rows.columns().to_vec();
         columns.push(Arc::new(Int64Array::from_iter_values(tickets)));
         RecordBatch::try_new(schema, columns)
+    }
+
+    /// The tickets for these indexes in [`Flow::released`].
+    pub(super) fn of_released(places: &[Option<usize>]) -> ArrayRef {
+        let ticket = |at: usize| ((Released::SOURCE << ROW_BITS) + at) as i64;
+        Arc::new(Int64Array::from_iter(
+            places.iter().map(|at| at.map(ticket)),
+        ))
     }
 
     pub fn new(rows: &RecordBatch, column: Option<usize>) -> Self {
@@ -60,6 +68,9 @@ impl Tickets {
     /// The watermark when a row arrived, less the view's lateness. A row without a ticket is the result of an earlier stage, and is never late.
     pub fn watermark(&self, row: usize, flow: &Flow<'_>) -> i64 {
         let origin = self.origin(row);
+        if let Some((Released::SOURCE, _)) = origin {
+            return flow.time.watermark_before;
+        }
         let found =
             origin.and_then(|(source, row)| flow.relations.get(source)?.watermarks.get(row));
         found.map_or(Clock::START, |watermark| {
@@ -69,9 +80,10 @@ impl Tickets {
 
     /// The event time of the record that a row comes from.
     pub fn event_time(&self, row: usize, flow: &Flow<'_>) -> i64 {
-        let found = self
-            .origin(row)
-            .and_then(|(source, row)| flow.event_times.get(source)?.as_ref()?.values().get(row));
+        let found = self.origin(row).and_then(|(source, row)| match source {
+            Released::SOURCE => Some(&flow.released.get(row)?.event_time),
+            _ => flow.event_times.get(source)?.as_ref()?.values().get(row),
+        });
         found.copied().unwrap_or(flow.time.watermark)
     }
 

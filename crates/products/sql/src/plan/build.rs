@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::arrow::datatypes::{Schema, SchemaRef};
+use datafusion::common::NullEquality;
 use datafusion::prelude::SessionContext;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
 use mainstem_views::pipeline::{QueryInput, StagePipeline};
 use mainstem_views::stage::{
     Aggregate, Comparison, Dedupe, KeyedInput, KeyedStage, Lookup, RepresentativeRow, RowKeys,
-    RowStore, Runner, Settling, Stage, Streamed, Threshold, Unkeyed,
+    RowStore, Runner, Settling, Stage, Streamed, Threshold, Unkeyed, Waiting,
 };
 
 use super::check::may_fail;
@@ -325,19 +326,39 @@ impl Builder<'_> {
                     leaf,
                     relation: input.relation,
                     columns: input.columns.clone(),
-                    key,
+                    key: fragment.key.iter().flatten().map(|it| it[leaf]).collect(),
                 });
                 continue;
             }
             stored.push(self.input((fragment, leaf, input), &key, tables)?);
         }
         match streamed {
-            Some(source) => Ok(Stage::Lookup(Lookup::new(source, stored, runner))),
+            Some(source) => {
+                let waiting = self.waiting(fragment, &source);
+                Ok(Stage::Lookup(Lookup::new(source, stored, runner, waiting)))
+            }
             None => {
                 let keyed = KeyedStage::new(stored, runner, fragment.is_tie_sensitive);
                 Ok(Stage::Keyed(keyed.map_err(|error| failed(error.into()))?))
             }
         }
+    }
+
+    /// `None` if the events of this join don't wait.
+    fn waiting(&mut self, fragment: &Fragment, source: &Streamed) -> Option<Waiting> {
+        let leaf = fragment.inputs.iter().position(|it| it.awaited.is_some())?;
+        let all = &self.relations[source.relation].schema;
+        let fields = Vec::from_iter(source.columns.iter().map(|at| all.field(*at).clone()));
+        let types = Vec::from_iter(fields.iter().map(|it| it.data_type().to_string()));
+        let store = self.reserve(format!("waiting by {:?}: {}", source.key, types.join(", ")));
+        self.reserve("marks and arrived keys".to_owned());
+        Some(Waiting {
+            store,
+            table: leaf - usize::from(source.leaf < leaf),
+            ticket: fields.iter().position(|it| it.name() == TICKET),
+            schema: Schema::new(fields).into(),
+            joins_nulls: fragment.inputs[leaf].awaited == Some(NullEquality::NullEqualsNull),
+        })
     }
 
     fn input(

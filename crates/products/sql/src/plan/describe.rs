@@ -99,6 +99,10 @@ fn planned(fragment: &Fragment, result: &Relation, relations: &[Relation]) -> Ex
     });
     let (state, guarantee) = match (&key, is_lookup) {
         (None, _) => ("nothing", "each row is computed alone"),
+        (Some(_), true) if fragment.inputs.iter().any(|it| it.awaited.is_some()) => (
+            "the rows of its tables, and the events without a row while their source keeps them",
+            "each event is joined once, as soon as the table has its key; later changes of a table correct nothing",
+        ),
         (Some(_), true) => (
             "the rows of its tables",
             "each row uses the tables as they are when it's processed; later changes of a table correct nothing",

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::common::ScalarValue;
+use datafusion::common::{NullEquality, ScalarValue};
 use datafusion::logical_expr::LogicalPlan;
 use mainstem_dialect::window::Windows;
 use mainstem_views::stage::{Leaf, RepresentativeRow};
@@ -23,6 +23,8 @@ pub(super) struct Input {
     /// Each row of the result comes from one row of this input. (Joins can repeat it.)
     pub(super) is_linear: bool,
     pub(super) witness: RepresentativeRow,
+    /// Set if the events of a stream wait for its rows: whether their join matches nulls.
+    pub(super) awaited: Option<NullEquality>,
 }
 
 impl Input {

@@ -70,6 +70,9 @@ impl Walker {
         }
         match pairs.is_empty() {
             true => self.join_single(join, left, right),
+            false if self.waits_for_rows(join, [&left, &right]) => {
+                self.waiting_join(plan, join, (left, right), pairs)
+            }
             false => self.join_by(plan, join.join_type, (left, right), pairs),
         }
     }

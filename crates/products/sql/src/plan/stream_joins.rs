@@ -1,7 +1,8 @@
 //! How a plain join of a stream with a table runs. That depends on what reads its result.
 //!
 //! An aggregate without a window can take rows back, so the join stores the stream, and corrects its result when the table changes. Anything
-//! else needs rows that never change, so each event is joined once. `FOR SYSTEM_TIME AS OF PROCTIME()` always asks for the latter.
+//! else needs rows that never change, so each event is joined once. In an inner join, it waits for its row. `FOR SYSTEM_TIME AS OF PROCTIME()` asks
+//! for a lookup, which neither corrects nor waits.
 //!
 //! Only the input of an aggregate shows whether a group is a window. So the walker plans that input with lookups first. If it has found a plain join,
 //! it drops those stages, and plans the input again. See `docs/adr/0087-joins-of-a-source-and-a-table.md`.
@@ -15,6 +16,7 @@ use mainstem_syntax::error::SqlError;
 
 use super::fragment::{Fragment, Growth};
 use super::group::indexes;
+use super::joined::Pairs;
 use super::walk::Walker;
 use super::{clocked, totals};
 
@@ -111,6 +113,47 @@ impl Walker {
         };
         let is_lookup = table.any_node(|node| Ok(window::is_looked_up(node)));
         (!is_lookup.unwrap_or(true)).then_some(side)
+    }
+
+    /// True for a plain join that would drop the events of a stream whose key the table lacks.
+    ///
+    /// A released event is judged by its ticket. Rows that have event time without one, such as closed windows, must stay in order, so they can't wait.
+    pub(super) fn waits_for_rows(&self, join: &Join, sides: [&Fragment; 2]) -> bool {
+        use JoinType::{Inner, LeftSemi, RightSemi};
+        let drops = matches!(join.join_type, Inner | LeftSemi | RightSemi);
+        let side = self
+            .stream_side(join)
+            .filter(|_| drops && self.edition == Edition::Complete);
+        let stream = side.map(|at| sides[at]).filter(|it| !it.growth.is_bounded);
+        stream.is_some_and(
+            |stream| match stream.ticket().map(|at| &stream.columns[at]) {
+                Some(ticket) => ticket.is_null_free && ticket.stamp_trail.is_none(),
+                None => stream.columns.iter().all(|it| it.trail().is_none()),
+            },
+        )
+    }
+
+    /// Plans such a join. Earlier joins get their own stages, so that events wait for one table, and by the whole key.
+    pub(super) fn waiting_join(
+        &mut self,
+        plan: &LogicalPlan,
+        join: &Join,
+        (mut left, mut right): (Fragment, Fragment),
+        pairs: Pairs,
+    ) -> Result<Fragment, SqlError> {
+        self.needed = Edition::Complete;
+        if left.key.is_some() {
+            left = self.cut(left)?;
+        }
+        if right.key.is_some() {
+            right = self.cut(right)?;
+        }
+        let mut joined = self.join_by(plan, join.join_type, (left, right), pairs)?;
+        for input in &mut joined.inputs {
+            let is_table = self.relations[input.relation].growth.is_bounded;
+            input.awaited = is_table.then_some(join.null_equality);
+        }
+        Ok(joined)
     }
 
     /// Stores the rows of a stream, so that it joins like a table. Equal rows share an entry.

@@ -303,6 +303,7 @@ impl Walker {
             leaf,
             is_linear: true,
             witness: RepresentativeRow::Never,
+            awaited: None,
         });
         fragment
     }

@@ -39,6 +39,7 @@ mod replay;
 mod running;
 mod stream_joins;
 mod subqueries;
+mod waiting;
 
 const TOPICS: &str = "
     CREATE TABLE a (id BIGINT PRIMARY KEY, k BIGINT, x TEXT);

@@ -1,4 +1,4 @@
-//! Holds back a view that looks rows up, until its captured tables are complete. A lookup that finds nothing is never repeated.
+//! Holds back a view that looks rows up, until its captured tables are complete. A lookup or an outer join that finds nothing is never repeated.
 
 use mainstem_jobs::limits::LOOK;
 use mainstem_jobs::{Job, JobHost, JobLog, JobStatus};

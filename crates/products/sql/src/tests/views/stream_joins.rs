@@ -6,7 +6,7 @@ use super::*;
 
 const SALES: &str = "SELECT a.x, sum(s.id) AS total FROM s JOIN a ON s.k = a.id GROUP BY a.x";
 
-fn product(id: i64, x: Option<&'static str>) -> Record {
+pub(super) fn product(id: i64, x: Option<&'static str>) -> Record {
     let (table, k) = ("a", None);
     Change { table, id, k, x }.record()
 }
