@@ -77,7 +77,7 @@ def test_a_rebuild_corrects_lookups_and_says_what_it_loses(node):
         return json.loads(node.run("sql", "--json", "-e", "SHOW JOBS")).get("unmatched_lookups")
 
     node.sql("CREATE SOURCE s (id INT); CREATE TABLE p (id INT PRIMARY KEY, name TEXT); INSERT INTO p VALUES (1, 'tea'); INSERT INTO s VALUES (1), (2), (2)")
-    node.sql("CREATE MATERIALIZED VIEW v AS SELECT p.name, count(*) AS n FROM s LEFT JOIN p ON p.id = s.id GROUP BY p.name")
+    node.sql("CREATE MATERIALIZED VIEW v AS SELECT p.name, count(*) AS n FROM s LEFT JOIN p FOR SYSTEM_TIME AS OF PROCTIME() ON p.id = s.id GROUP BY p.name")
     result = "SELECT * FROM v ORDER BY name"
     assert rows(node, result) == ([("tea", 1), (None, 2)], "")
     node.restart()

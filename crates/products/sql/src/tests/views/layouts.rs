@@ -12,6 +12,7 @@ const HINT: &str = "existing views with this query would stop after an upgrade";
 fn every_view_reads_the_state_of_earlier_versions() {
     check("layouts.txt", &[Edition::PostgreSql, Edition::DataFusion]);
     check("layouts-incremental.txt", &[Edition::Incremental]);
+    check("layouts-complete.txt", &[Edition::Complete]);
 }
 
 /// `UPDATE=1` fills in the layout of a new query. It never changes one.

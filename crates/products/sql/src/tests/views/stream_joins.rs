@@ -94,6 +94,32 @@ fn an_aggregate_that_cant_follow_a_table_is_refused_with_a_remedy() {
     assert!(view(&query.replace("JOIN a", "JOIN a FOR SYSTEM_TIME AS OF PROCTIME()")).is_ok());
 }
 
+#[test]
+fn distinct_values_follow_the_table_for_the_ttl() {
+    let script =
+        format!("{TOPICS} CREATE SOURCE o (id BIGINT, k BIGINT, WATERMARK FOR _time AS _time)");
+    let query =
+        select("SELECT a.x, count(DISTINCT o.id) AS n FROM o JOIN a ON o.k = a.id GROUP BY a.x");
+    let rules = plan::Rules {
+        ttl: Some(mainstem_rows::limits::DAY),
+        ..Edition::Complete.into()
+    };
+    let mut view = Running::new(SALES);
+    view.body = plan::view_by(&query, &topics_of(&script), "v", rules)
+        .unwrap()
+        .0;
+    view.step(&[1, 1, 2].map(|id| Record {
+        topic: "o".into(),
+        ..event(id, 7, "")
+    }));
+    view.step(&[product(7, Some("tea"))]);
+    view.step(&[product(7, Some("rice"))]);
+    assert_eq!(
+        Vec::from_iter(view.rows.into_values()),
+        [r#"{"x":"rice","n":2}"#]
+    );
+}
+
 /// Compares the view with its query after the steps. A change of `c` stands for an event of `s`, and equal events are frequent.
 fn check(query: &str, steps: &[Vec<Change>]) {
     let (mut view, mut latest) = (Running::new(query), BTreeMap::new());
