@@ -207,9 +207,11 @@ def beyond_postgres(node):
         changes = watcher.cursor().stream("SELECT id FROM t WHERE n = %s EMIT CHANGES", [7])
         check("a watched query starts with its rows", next(changes), ("+", 3))
         writer.execute("INSERT INTO t (id, n) VALUES (8, 7)")
-        check("and sends a change at once", next(changes), ("+", 8))
+        writer.commit()
+        check("and sends a change at its commit", next(changes), ("+", 8))
         changes.close()
-        check("ROLLBACK doesn't pretend to undo", failure(writer.rollback), "0A000")
+        writer.execute("CREATE VIEW stays AS SELECT 1")
+        check("ROLLBACK doesn't pretend to undo a definition", failure(writer.rollback), "0A000")
         run(MAINSTEM, "produce", "raw", "--bootstrap", node.bootstrap, input='{"tags":["a b"],"items":[{"qty":2}]}\n')
         for is_binary in [False, True]:
             check("nested values", watcher.execute("SELECT tags, items FROM raw", binary=is_binary).fetchall(), [(["a b"], [{"qty": 2}])])

@@ -92,7 +92,89 @@ SHOW transaction_isolation --! gives read committed
 COMMIT
 SHOW TRANSACTION ISOLATION LEVEL
 
--- A node can't undo a write, and says so.
+-- A transaction reads its own writes, and a rollback undoes them.
+CREATE TABLE accounts (id INT PRIMARY KEY, n INT, note TEXT)
+CREATE TABLE history (n INT)
+INSERT INTO accounts VALUES (1, 10, 'a'), (2, 20, 'b'), (3, 30, NULL)
+INSERT INTO history VALUES (1)
 BEGIN
-INSERT INTO readings (id) VALUES (14)
+DELETE FROM accounts WHERE id = 1
+INSERT INTO accounts VALUES (4, 40, 'new')
+UPDATE accounts SET n = n + 1
+UPDATE accounts SET note = 'twice' WHERE n > 35 --! extended
+COPY history FROM STDIN --! input '21\n41\n'
+SELECT * FROM accounts ORDER BY id
+SELECT n FROM accounts WHERE id = 4
+SELECT n FROM accounts WHERE id = 1
+SELECT id FROM accounts JOIN history USING (n) ORDER BY id
+SELECT n FROM history WHERE n > 30
+COPY (SELECT n FROM history ORDER BY n) TO STDOUT
+TRUNCATE accounts
+TRUNCATE history
+SELECT count(*) FROM accounts
+SELECT count(*) FROM history
+ROLLBACK
+SELECT * FROM accounts ORDER BY id
+SELECT * FROM history
+
+-- A savepoint undoes only the writes after it.
+BEGIN
+UPDATE accounts SET n = 0 WHERE id = 1
+SAVEPOINT a
+DELETE FROM accounts
+TRUNCATE history
+ROLLBACK TO a
+INSERT INTO history VALUES (2)
+SAVEPOINT b
+COPY history FROM STDIN --! input '3\nx\n'
+ROLLBACK TO b
+INSERT INTO accounts VALUES (5, 50, 'gone')
+DELETE FROM accounts WHERE id >= 3
+RELEASE a
+COMMIT AND CHAIN
+INSERT INTO history VALUES (4)
+ROLLBACK
+SELECT * FROM accounts ORDER BY id
+SELECT * FROM history ORDER BY n
+
+-- A cursor has the rows of its start, and a table can be refilled.
+BEGIN
+INSERT INTO history VALUES (5)
+DECLARE c CURSOR FOR SELECT n FROM history ORDER BY n
+INSERT INTO history VALUES (6)
+FETCH ALL c
+CLOSE c
+TRUNCATE history
+INSERT INTO history VALUES (7)
+TRUNCATE accounts
+INSERT INTO accounts VALUES (1, 1, 'again')
+COMMIT
+SELECT * FROM history
+SELECT * FROM accounts
+
+-- An error undoes the writes, and so does the end of the connection.
+BEGIN
+DELETE FROM accounts
+SELECT 1 / 0
+COMMIT
+BEGIN
+DELETE FROM accounts
+
+SELECT * FROM accounts
+
+-- The rows of a dropped table don't come back.
+CREATE TABLE brief (id INT PRIMARY KEY)
+BEGIN
+INSERT INTO brief VALUES (1)
+DROP TABLE brief
+CREATE TABLE brief (id INT PRIMARY KEY)
+INSERT INTO brief VALUES (2)
+COMMIT
+SELECT * FROM brief
+
+-- A node can't undo a definition, and says so.
+BEGIN
+DELETE FROM accounts
+CREATE VIEW stays AS SELECT 1 AS one
 ROLLBACK --! refused 0A000
+SELECT * FROM accounts

@@ -9,6 +9,7 @@ mod bounds;
 mod cache;
 mod source;
 mod table;
+mod uncommitted;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,6 +37,7 @@ use crate::shared::QueryConnection;
 use crate::snapshot::{QuerySnapshot, TopicEnd};
 use crate::topics;
 pub use bounds::Bounds;
+pub use uncommitted::UncommittedWrites;
 
 /// What a plan needs of a source, table or view.
 #[derive(Clone, Debug)]
@@ -89,6 +91,8 @@ pub struct SharedScanState {
     pub topic_ids: BTreeMap<String, String>,
     /// A topic without a cut ends where it does when its scan begins.
     pub snapshot: QuerySnapshot,
+    /// By topic.
+    pub uncommitted: BTreeMap<String, UncommittedWrites>,
     /// Has the rights of the caller, because whoever writes a record chooses its schema id.
     pub registry: Registry,
     pub broken: Arc<Broken>,
@@ -125,9 +129,16 @@ impl PartitionStream for Scan {
             batches: stream.tx(),
         };
         stream.spawn(async move {
-            match running.scan.schema.is_table() {
-                true => table::read(&running, &task).await,
-                false => source::read(&running).await,
+            if running.scan.schema.is_table() {
+                return table::read(&running, &task).await;
+            }
+            let own = running.uncommitted();
+            if own.is_none_or(|it| !it.hides_topic) {
+                source::read(&running).await?;
+            }
+            match own {
+                Some(own) => own.send(&running).await,
+                None => Ok(()),
             }
         });
         stream.build()
@@ -141,6 +152,10 @@ impl Running {
 
     fn cut(&self) -> Option<&TopicEnd> {
         self.reading.snapshot.cut(self.topic())
+    }
+
+    fn uncommitted(&self) -> Option<&UncommittedWrites> {
+        self.reading.uncommitted.get(self.topic())
     }
 
     /// Both kinds of connections act as the caller, so the cluster checks every request.

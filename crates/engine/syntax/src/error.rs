@@ -72,6 +72,12 @@ pub enum ErrorClass {
     Substring,
     /// The statement makes a change, but may only read.
     ReadOnly,
+    /// Somebody else's change has aborted the transaction. It may succeed if it runs again.
+    Conflict,
+    /// The cluster hasn't said whether a transaction is committed.
+    UnknownOutcome,
+    /// A transaction has exceeded its size limit.
+    TooLarge,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -86,6 +86,7 @@ mod prompts;
 mod providers;
 mod psql;
 mod psql_catalog;
+mod psql_transactions;
 mod records;
 #[cfg(feature = "products")]
 mod recovery;

@@ -14,7 +14,8 @@ use crate::secured::Secured;
 const EXCHANGES: &[(&[u8], &str)] = &[
     (b"Q -- nothing;\0", "I ZI"),
     (b"QBEGIN; /* ; */ SELECT ';\xc3\xa9'; SHOW TIME ZONE\0", "C T D;é C T DUTC C ZT"),
-    (b"QINSERT INTO t VALUES (1, -0.5); INSERT INTO t VALUES (2, NULL); ROLLBACK\0", "N C C E0A000 ZI"),
+    (b"QINSERT INTO t VALUES (3, 0); ROLLBACK\0", "C C ZI"),
+    (b"QBEGIN; INSERT INTO t VALUES (1, -0.5); INSERT INTO t VALUES (2, NULL); COMMIT\0", "C C C C ZI"),
     (b"QDELETE FROM t WHERE id = 1; SELEC\0", "E42601 ZI"),
     (b"QBEGIN READ ONLY; DROP TABLE t\0", "C E25006 ZE"),
     (b"QSELECT 1\0", "E25P02 ZE"),

@@ -162,6 +162,30 @@ fn a_drop_removes_nothing_unless_its_user_may_remove_everything() {
 }
 
 #[test]
+fn a_commit_needs_only_the_right_to_write() {
+    let dir = tempfile::tempdir().unwrap();
+    let secured = scene(dir.path());
+    let mut client = Client::open(&secured.node, b"\0\x03\0\0user\0ann\0\0");
+    assert_eq!(client.responses(b'R'), "R");
+    client.send(b"p", format!("{PASSWORD}\0").as_bytes());
+    assert!(client.responses(b'Z').ends_with("ZI"));
+    secured.must("acl allow ann write orders");
+    for (id, meanwhile, is_committed) in [
+        (2, "acl deny ann read orders", true),
+        (3, "acl deny ann write orders", false),
+    ] {
+        let insert = format!("BEGIN; INSERT INTO orders VALUES ({id})\0");
+        client.send(b"Q", insert.as_bytes());
+        assert_eq!(client.responses(b'Z'), "C C ZT", "{}", client.error);
+        secured.must(meanwhile);
+        client.send(b"Q", b"COMMIT\0");
+        let expected = if is_committed { "C ZI" } else { "E42501 ZI" };
+        assert_eq!(client.responses(b'Z'), expected, "{}", client.error);
+    }
+    assert_eq!(records(&secured, "orders"), "{\"id\":1}\n{\"id\":2}\n");
+}
+
+#[test]
 fn a_copy_writes_only_with_the_right_to_write() {
     let dir = tempfile::tempdir().unwrap();
     let secured = scene(dir.path());

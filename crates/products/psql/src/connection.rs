@@ -162,13 +162,13 @@ impl<'a> Connection<'a> {
         }
         self.copying = None;
         if let Some(transaction) = &mut self.transaction {
-            transaction.has_failed |= !matches!(error, PsqlError::NotUndone);
+            transaction.has_failed |= !matches!(error, PsqlError::NotUndone(_));
         }
         if matches!(error, PsqlError::Cancelled | PsqlError::Timeout) {
             // The old session may have stopped in the middle of a change.
-            let lease = self.session.lease.clone();
-            self.session = self.options.session(self.rights.clone());
-            self.session.lease = lease;
+            let new = self.options.session(self.rights.clone());
+            let old = std::mem::replace(&mut self.session, new);
+            (self.session.lease, self.session.transaction) = (old.lease, old.transaction);
         }
         let error = self.with_effects(error);
         self.output.error(&error, &self.source)?;
@@ -182,7 +182,7 @@ impl<'a> Connection<'a> {
             return PsqlError::Unfilled { view, cause };
         }
         match std::mem::take(&mut self.copied) {
-            0 => cause,
+            rows if rows == 0 || self.transaction.is_some() => cause,
             rows => PsqlError::CopiedPartly {
                 rows,
                 cause: cause.into(),
@@ -199,12 +199,22 @@ impl<'a> Connection<'a> {
         let (connection_slot, limit) = (self.connection_slot.clone(), self.settings.timeout());
         let mut cancelled = std::pin::pin!(connection_slot.cancel.notified());
         let timeout = async { tokio::time::sleep(limit.unwrap_or_default()).await };
+        let mut is_committing = self.session.is_committing.subscribe();
+        let interruption = async {
+            let cause = tokio::select! {
+                biased;
+                () = &mut cancelled => PsqlError::Cancelled,
+                () = timeout, if limit.is_some() => PsqlError::Timeout,
+                error = input.closed() => error.into(),
+            };
+            // A commit runs to its end. Otherwise the client would get an error for rows that may be stored.
+            let _ = is_committing.wait_for(|it| !it).await;
+            cause
+        };
         tokio::select! {
             biased;
             handled = self.handle(kind, fields) => handled?,
-            () = &mut cancelled => return Err(PsqlError::Cancelled),
-            () = timeout, if limit.is_some() => return Err(PsqlError::Timeout),
-            error = input.closed() => return Err(error.into()),
+            cause = interruption => return Err(cause),
         }
         // Planning doesn't yield. A cancel in that time must stop the Execute that follows.
         match matches!(kind, PARSE | BIND | DESCRIBE) && cancelled.enable() {

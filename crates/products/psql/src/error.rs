@@ -42,8 +42,8 @@ pub(crate) enum PsqlError {
     Timeout,
     #[error("this statement makes a change, but the transaction is read-only")]
     ReadOnly,
-    #[error("ROLLBACK has undone nothing: each statement took effect when it ran")]
-    NotUndone,
+    #[error("ROLLBACK has undone the changes of rows, but can't undo {0}")]
+    NotUndone(String),
     #[error("expected {0}, but found \"{1}\"")]
     Expected(&'static str, String),
     #[error("current transaction is aborted, commands ignored until end of transaction block")]
@@ -127,6 +127,9 @@ fn code_of(fault: ErrorClass) -> Option<&'static str> {
     Some(match fault {
         ErrorClass::Other | ErrorClass::TooDeep => return None,
         ErrorClass::ReadOnly => "25006",
+        ErrorClass::Conflict => "40001",
+        ErrorClass::UnknownOutcome => "08007",
+        ErrorClass::TooLarge => "54000",
         ErrorClass::Syntax => "42601",
         ErrorClass::Unsupported => "0A000",
         ErrorClass::NoSchema => "3F000",
@@ -191,7 +194,7 @@ impl PsqlError {
             Self::CopiedPartly { cause, .. } | Self::Unfilled { cause, .. } => cause.code(),
             Self::Cancelled | Self::Timeout | Self::CopyFailed(_) => "57014",
             Self::ReadOnly => "25006",
-            Self::Unsupported(_) | Self::ColumnsChanged | Self::NotUndone => "0A000",
+            Self::Unsupported(_) | Self::ColumnsChanged | Self::NotUndone(_) => "0A000",
             Self::Encoding | Self::CopyEncoding(_) | Self::Nul => "22021",
             Self::TimeRange => "22008",
             Self::NoStatement(_) => "26000",

@@ -67,5 +67,6 @@ pub use script::{
     event_time, normalize, read_time, text_row,
 };
 pub use session::{
-    CopyBatch, Defined, JobListing, Relation, ReplaceEffect, Session, StatementResult,
+    CopyBatch, Defined, JobListing, Relation, ReplaceEffect, Savepoint, Session, StatementResult,
+    Transaction,
 };

@@ -21,9 +21,27 @@ pub const OWNED_BYTES_MAX: usize = 1 << 20;
 pub const COMPUTED_VALUES_MAX: usize = 5000;
 /// Rows that one `DELETE` removes.
 pub const DELETED_ROWS_MAX: usize = 1_000_000;
-/// How often a `DELETE` restores rows that others write meanwhile, and how long one of its fetches waits.
-pub(crate) const OVERLAP_ROUNDS_MAX: usize = 100;
-pub(crate) const OVERLAP_POLL: Duration = Duration::from_millis(100);
+/// The memory for the uncommitted writes of one transaction.
+pub(crate) const TRANSACTION_BYTES_MAX: usize = 256 << 20;
+/// The timeout of a commit. It grows by a second for each so many bytes.
+pub(crate) const COMMIT_TIME: Duration = Duration::from_secs(15);
+pub(crate) const COMMIT_TIME_BYTES: usize = 1 << 20;
+/// How often to ask for the outcome of a commit.
+pub(crate) const COMMIT_ATTEMPTS: usize = 3;
+/// How long a commit or a query waits for the commits of its process.
+pub(crate) const LOCK_WAIT_MAX: Duration = Duration::from_secs(10);
+/// How long a commit waits for the outcome of an earlier transaction that has written one of its rows.
+pub(crate) const RIVAL_WAIT_MAX: Duration = Duration::from_secs(1);
+/// How long a commit waits until queries see it.
+pub(crate) const VISIBLE_WAIT_MAX: Duration = Duration::from_secs(5);
+/// The longest pause between two looks at the last stable offsets.
+pub(crate) const STABLE_CHECK: Duration = Duration::from_millis(20);
+/// How long an `UPDATE` or `DELETE` outside a transaction retries after conflicts, and its first and longest pause.
+pub(crate) const CONFLICT_TIME_MAX: Duration = Duration::from_secs(30);
+pub(crate) const CONFLICT_BACKOFF: (Duration, Duration) =
+    (Duration::from_millis(5), Duration::from_millis(200));
+/// How long a fetch of an `UPDATE` or a commit waits.
+pub(crate) const FETCH_WAIT: Duration = Duration::from_millis(100);
 /// Records at each end of a topic that its columns are guessed from, their bytes, and the time to read them.
 pub const GUESSED_RECORDS: usize = 5000;
 pub const SAMPLE_BYTES_MAX: usize = 4 << 20;

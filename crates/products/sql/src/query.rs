@@ -28,7 +28,7 @@ use mainstem_dialect::planner::{frame_in, planner_for_query, shared_state};
 use mainstem_dialect::tree::{PlanTree, Tree};
 use mainstem_dialect::window;
 use mainstem_exec::result::{Lease, Rows, on_own_thread};
-use mainstem_exec::scan::{ScanBatches, SharedScanState};
+use mainstem_exec::scan::{ScanBatches, SharedScanState, UncommittedWrites};
 use mainstem_exec::shared::QueryConnection;
 use mainstem_exec::snapshot::QuerySnapshot;
 use mainstem_registry::Registry;
@@ -48,6 +48,8 @@ pub(crate) struct Notes {
     /// The query fails if a topic has another id.
     pub(crate) ids: BTreeMap<String, String>,
     pub(crate) snapshot: QuerySnapshot,
+    /// By topic.
+    pub(crate) uncommitted: BTreeMap<String, UncommittedWrites>,
     pub(crate) connection: QueryConnection,
     /// Adds a hint to an error that occurs while the query runs.
     pub(crate) hint: Box<dyn Fn(SqlError) -> SqlError + Send>,
@@ -60,6 +62,7 @@ impl Default for Notes {
         Self {
             ids: BTreeMap::new(),
             snapshot: QuerySnapshot::default(),
+            uncommitted: BTreeMap::new(),
             connection: QueryConnection::default(),
             hint: Box::new(|error| error),
             has_raw_keys: false,
@@ -113,6 +116,7 @@ pub(crate) async fn start(
         has_raw_keys: notes.has_raw_keys,
         topic_ids: notes.ids,
         snapshot: notes.snapshot,
+        uncommitted: notes.uncommitted,
         registry: Registry::for_statement(cluster.clone()).with_rights(rights),
         broken: Arc::default(),
         scanned: Arc::default(),

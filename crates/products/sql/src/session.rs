@@ -72,7 +72,7 @@ use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Name, ObjectKind, Parsed, Statement, normal};
 use mainstem_syntax::walk;
 pub use redefine::ReplaceEffect;
-pub use write::CopyBatch;
+pub use write::{CopyBatch, Savepoint, Transaction};
 
 /// How often to check the progress of a job.
 const GLANCE: Duration = Duration::from_millis(10);
@@ -123,6 +123,11 @@ pub struct Session {
     queries: QueryConnection,
     /// What the last statement has inserted into. Drivers send thousands of rows one by one.
     inserting: Option<write::Inserting>,
+    /// While it is set, changes of rows wait there for [`Self::commit`]. All other changes take effect at once.
+    pub transaction: Option<Transaction>,
+    committer: Option<write::Committer>,
+    /// True during a commit. A caller that stops waiting then doesn't learn its outcome, and readers may wait for its timeout.
+    pub is_committing: tokio::sync::watch::Sender<bool>,
     /// The views and sinks that this session has created or found unchanged.
     jobs: BTreeSet<String>,
     worker: Option<SqlWorker>,
@@ -163,6 +168,9 @@ impl Session {
             user: None,
             queries: QueryConnection::default(),
             inserting: None,
+            transaction: None,
+            committer: None,
+            is_committing: tokio::sync::watch::Sender::new(false),
             jobs: BTreeSet::new(),
             worker: None,
             has_caches: false,
@@ -304,16 +312,16 @@ impl Session {
                 columns,
                 rows,
             } => self.insert_values(&into, &columns, &rows).await,
-            Statement::Delete { from, rows } => self.delete(&from, rows).await,
+            Statement::Delete { from, rows } => self.delete(&from, &rows).await,
             Statement::Update {
                 table,
                 columns,
                 rows,
-            } => Box::pin(self.update(&table, &columns, rows)).await,
+            } => self.update(&table, &columns, &rows).await,
             Statement::AddColumn { name, column } => {
                 Box::pin(self.add_column(&name, &column)).await
             }
-            Statement::Truncate { from, rows } => Box::pin(self.truncate(&from, rows)).await,
+            Statement::Truncate { from, rows } => Box::pin(self.truncate(&from, &rows)).await,
             Statement::Query(query) => Ok(StatementResult::Rows(self.query(query).await?)),
             Statement::Explain(query) => self.explain_query(query).await,
             Statement::ExplainView {
@@ -357,7 +365,8 @@ impl Session {
                     cascades,
                     deletes_topic,
                 };
-                self.drop(kind, &name, words).await
+                let outcome = self.drop(kind, &name, words).await?;
+                self.discard_dropped_writes().await.map(|()| outcome)
             }
         }
     }

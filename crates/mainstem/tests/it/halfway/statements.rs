@@ -269,6 +269,21 @@ fn a_delete_keeps_a_row_that_is_updated_meanwhile() {
     }]);
 }
 
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn an_update_that_another_overtakes_runs_again() {
+    check_races(&[Race {
+        setup: &["CREATE TABLE t# (k TEXT PRIMARY KEY, n INT); INSERT INTO t# VALUES ('a', 0)"],
+        statement: "UPDATE t# SET n = n + 1",
+        steps: &[ApiKey::InitProducerId, ApiKey::Produce],
+        rival: "UPDATE t# SET n = n + 10",
+        check: |it, done| {
+            assert_eq!(done, [true, true]);
+            assert_eq!(it.rows("SELECT n FROM t#"), "11");
+        },
+    }]);
+}
+
 #[tokio::test]
 #[ignore = "slow: `cargo tests` runs all tests"]
 async fn a_delete_sends_nothing_while_a_transaction_is_open() {
@@ -307,7 +322,7 @@ async fn a_delete_sends_nothing_while_a_transaction_is_open() {
 
 #[test]
 #[ignore = "slow: `cargo tests` runs all tests"]
-fn a_delete_that_fails_or_crashes_spares_the_other_rows() {
+fn a_delete_that_fails_or_crashes_removes_no_row() {
     let dir = tempfile::tempdir().unwrap();
     let node = &start(dir.path(), &[]);
     let suffix = String::new();
@@ -332,13 +347,16 @@ fn a_delete_that_fails_or_crashes_spares_the_other_rows() {
     assert_eq!(scene.rows(count), "22");
     node.must("topic alter t --set max.message.bytes=1048576");
 
-    let end = || node.must("consume t --until-end").lines().len();
+    let end = || {
+        node.must("consume t --until-end --uncommitted")
+            .lines()
+            .len()
+    };
     let (before, mut victim) = (end(), scene.begin(delete, &[ApiKey::Produce]));
     let step = victim.hold(|_| end() > before);
     drop(victim);
     assert!(step.is_some());
-    let left: usize = scene.rows(count).parse().unwrap();
-    assert!((2..22).contains(&left), "{left}");
+    assert_eq!(scene.rows(count), "22");
     assert_eq!(scene.rows(&format!("{delete}; SELECT * FROM t")), "good 1");
 }
 

@@ -10,26 +10,18 @@ impl Connection<'_> {
     /// Returns the statement's tag.
     pub(super) async fn change(&mut self, parsed: Parsed, is_keyless: bool) -> Result<String> {
         self.check_writable()?;
-        let (tag, has_count) = match &parsed.statement {
-            Statement::InsertValues { .. } => ("INSERT 0".to_owned(), true),
-            Statement::Delete { .. } => ("DELETE".to_owned(), true),
-            Statement::Update { .. } => ("UPDATE".to_owned(), true),
-            Statement::AddColumn { .. } => ("ALTER TABLE".to_owned(), false),
-            Statement::Truncate { .. } => ("TRUNCATE TABLE".to_owned(), false),
-            Statement::CreateWithKey { .. } => ("CREATE TABLE".to_owned(), false),
-            Statement::Drop { kind, .. } => (format!("DROP {kind}"), false),
-            Statement::DropFunction { .. } => ("DROP FUNCTION".to_owned(), false),
-            Statement::Rename { kind, .. } => (format!("ALTER {kind}"), false),
-            Statement::Cancel(_) => ("CANCEL".to_owned(), false),
-            Statement::Control(mainstem_sql::Control::Skip, _) => ("RESTART".to_owned(), false),
-            Statement::Control(control, _) => (format!("{control:?}").to_uppercase(), false),
-            Statement::CreateTopic { schema, .. } if is_keyless || schema.is_table() => {
-                ("CREATE TABLE".to_owned(), false)
+        let (tag, has_count) = tag_of(&parsed.statement, is_keyless);
+        // What no rollback undoes.
+        let lasting = match parsed.statement {
+            Statement::InsertValues { .. }
+            | Statement::Update { .. }
+            | Statement::Delete { .. }
+            | Statement::Truncate { .. } => None,
+            Statement::Insert { .. } => Some("INSERT ... SELECT".to_owned()),
+            Statement::CreatePlainView { .. } if is_keyless => {
+                Some("CREATE TABLE ... AS".to_owned())
             }
-            Statement::CreatePlainView { .. } if is_keyless => ("SELECT".to_owned(), true),
-            Statement::Rebuild { .. } => ("REBUILD".to_owned(), false),
-            Statement::CreatePlainView { .. } => ("CREATE VIEW".to_owned(), false),
-            _ => ("CREATE".to_owned(), false),
+            _ => Some(tag.clone()),
         };
         let view = match &parsed.statement {
             Statement::CreateView { name, .. } => Some(name.clone()),
@@ -45,7 +37,7 @@ impl Connection<'_> {
             _ if is_keyless => self.session.create_keyless(parsed).await?,
             _ => self.session.run(parsed).await?,
         };
-        self.note_change()?;
+        lasting.map_or(Ok(()), |it| self.note_lasting_change(it))?;
         self.output.warn(self.session.take_warnings())?;
         // As in PostgreSQL, the next statement finds the view's rows. The view exists either way, so only a cancel or statement_timeout is an error.
         if let Some(view) = view {
@@ -69,5 +61,30 @@ impl Connection<'_> {
             true => format!("{tag} {}", self.session.changed_rows()),
             false => tag,
         })
+    }
+}
+
+/// Also returns true if a number of rows follows the tag.
+fn tag_of(statement: &Statement, is_keyless: bool) -> (String, bool) {
+    match statement {
+        Statement::InsertValues { .. } => ("INSERT 0".to_owned(), true),
+        Statement::Delete { .. } => ("DELETE".to_owned(), true),
+        Statement::Update { .. } => ("UPDATE".to_owned(), true),
+        Statement::AddColumn { .. } => ("ALTER TABLE".to_owned(), false),
+        Statement::Truncate { .. } => ("TRUNCATE TABLE".to_owned(), false),
+        Statement::CreateWithKey { .. } => ("CREATE TABLE".to_owned(), false),
+        Statement::Drop { kind, .. } => (format!("DROP {kind}"), false),
+        Statement::DropFunction { .. } => ("DROP FUNCTION".to_owned(), false),
+        Statement::Rename { kind, .. } => (format!("ALTER {kind}"), false),
+        Statement::Cancel(_) => ("CANCEL".to_owned(), false),
+        Statement::Control(mainstem_sql::Control::Skip, _) => ("RESTART".to_owned(), false),
+        Statement::Control(control, _) => (format!("{control:?}").to_uppercase(), false),
+        Statement::CreateTopic { schema, .. } if is_keyless || schema.is_table() => {
+            ("CREATE TABLE".to_owned(), false)
+        }
+        Statement::CreatePlainView { .. } if is_keyless => ("SELECT".to_owned(), true),
+        Statement::Rebuild { .. } => ("REBUILD".to_owned(), false),
+        Statement::CreatePlainView { .. } => ("CREATE VIEW".to_owned(), false),
+        _ => ("CREATE".to_owned(), false),
     }
 }

@@ -1,6 +1,12 @@
-//! Runs the connection's own statements. Drivers send `BEGIN` unasked, so it is accepted. But each statement takes effect by itself.
+//! Runs the connection's own statements.
+//!
+//! The session holds a transaction's changes of rows. All other changes take effect at once, and a rollback over one of them fails.
+//!
+//! Invariant: the session has a transaction while the connection has one.
 
 use std::collections::BTreeMap;
+
+use mainstem_sql::Savepoint;
 
 use super::Connection;
 use crate::command::{Command, Modes};
@@ -13,7 +19,9 @@ pub(super) struct Transaction {
     /// True after an error. Only a rollback runs then.
     pub(super) has_failed: bool,
     pub(super) has_queried: bool,
-    pub(super) changes: usize,
+    /// The number of changes that can't be undone, and the last one.
+    changes: usize,
+    last_change: String,
     /// Its start, and then its savepoints.
     marks: Vec<Mark>,
     replaced: Replaced,
@@ -28,6 +36,7 @@ struct Mark {
     settings: BTreeMap<String, String>,
     replaced: Replaced,
     changes: usize,
+    writes: Savepoint,
 }
 
 impl Connection<'_> {
@@ -51,7 +60,7 @@ impl Connection<'_> {
                 self.set_modes(&modes).map(|()| tag)?
             }
             Command::SetTransaction(modes) => self.set_modes(&modes).map(|()| "SET")?,
-            Command::End { commits, chains } => self.end(commits, chains)?,
+            Command::End { commits, chains } => self.end(commits, chains).await?,
             Command::Savepoint(name) => self.mark(name).map(|()| "SAVEPOINT")?,
             Command::Release(name) => {
                 if let Some((transaction, at)) = self.savepoint(name)? {
@@ -114,16 +123,16 @@ impl Connection<'_> {
         }
     }
 
-    /// Call it after a change has taken effect.
-    pub(super) fn note_change(&mut self) -> Result<()> {
+    /// Call it after a statement that no rollback undoes.
+    pub(super) fn note_lasting_change(&mut self, statement: String) -> Result<()> {
         let Some(transaction) = &mut self.transaction else {
             return Ok(());
         };
+        let warning =
+            format!("this {statement} has taken effect already, and ROLLBACK can't undo it");
         transaction.changes += 1;
-        // Only once, because a driver can send thousands of rows one by one.
-        let warning = "this change has taken effect already, as will each later one in this transaction: ROLLBACK can't undo them";
-        self.output
-            .warn((transaction.changes == 1).then(|| warning.to_owned()))
+        transaction.last_change = statement;
+        self.output.warn([warning])
     }
 
     pub(super) fn set(&mut self, name: String, value: &str, is_local: bool) -> Result<()> {
@@ -165,15 +174,18 @@ impl Connection<'_> {
     }
 
     fn begin(&mut self) {
+        self.session.transaction.get_or_insert_default();
         self.transaction.get_or_insert_with(|| Transaction {
             has_failed: false,
             has_queried: false,
             changes: 0,
+            last_change: String::new(),
             marks: vec![Mark {
                 name: String::new(),
                 settings: self.settings.values.clone(),
                 replaced: Replaced::new(),
                 changes: 0,
+                writes: Savepoint::default(),
             }],
             replaced: Replaced::new(),
         });
@@ -186,11 +198,15 @@ impl Connection<'_> {
                 .warn(["SAVEPOINT needs a transaction".to_owned()]);
         };
         check_limit("savepoints", transaction.marks.len(), SAVEPOINTS_MAX)?;
+        let writes = self.session.transaction.as_ref();
         transaction.marks.push(Mark {
             name,
             settings: self.settings.values.clone(),
             replaced: transaction.replaced.clone(),
             changes: transaction.changes,
+            writes: writes
+                .map(mainstem_sql::Transaction::savepoint)
+                .unwrap_or_default(),
         });
         Ok(())
     }
@@ -206,7 +222,7 @@ impl Connection<'_> {
         }
     }
 
-    /// Returns to a mark. It fails afterwards if there were changes since: most drivers hide warnings, and their user would believe that these are gone.
+    /// Returns to a mark. It fails afterwards if there were lasting changes since: most drivers hide warnings, and their user would believe that these are gone.
     fn roll_back(&mut self, at: usize) -> Result<()> {
         let Some(transaction) = &mut self.transaction else {
             return Ok(());
@@ -216,17 +232,27 @@ impl Connection<'_> {
         self.settings.values.clone_from(&mark.settings);
         transaction.replaced.clone_from(&mark.replaced);
         transaction.has_failed = false;
+        if let Some(writes) = &mut self.session.transaction {
+            writes.roll_back(mark.writes);
+        }
         match transaction.changes == mark.changes {
             true => Ok(()),
-            false => Err(PsqlError::NotUndone),
+            false => Err(PsqlError::NotUndone(transaction.last_change.clone())),
         }
     }
 
-    fn end(&mut self, commits: bool, chains: bool) -> Result<&'static str> {
+    /// The transaction ends even if this fails.
+    async fn end(&mut self, commits: bool, chains: bool) -> Result<&'static str> {
         let commits = commits && !self.transaction.as_ref().is_some_and(|it| it.has_failed);
         let mode = self.settings.values[NOW_READ_ONLY].clone();
+        let committed = match commits {
+            true => self.session.commit().await,
+            false => Ok(Vec::new()),
+        };
+        let commits = commits && committed.is_ok();
         let undone = if commits { Ok(()) } else { self.roll_back(0) };
         self.end_portals(commits);
+        self.session.transaction = None;
         let ended = self.transaction.take();
         let chains = chains && ended.is_some();
         for (name, old) in ended.into_iter().flat_map(|it| it.replaced) {
@@ -235,6 +261,7 @@ impl Connection<'_> {
                 None => self.settings.values.remove(&name),
             };
         }
+        self.output.warn(committed?)?;
         undone?;
         if chains {
             self.settings.values.insert(NOW_READ_ONLY.to_owned(), mode);

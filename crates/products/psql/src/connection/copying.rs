@@ -193,7 +193,6 @@ impl Connection<'_> {
         // A row that is only checked comes again, with its warnings.
         let warnings = self.session.take_warnings();
         if writes {
-            self.note_change()?;
             self.output.warn(warnings)?;
         }
         Ok(())

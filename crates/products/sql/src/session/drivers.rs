@@ -19,7 +19,7 @@ use mainstem_dialect::memory::{self, Budget};
 use mainstem_exec::result::Rows;
 use mainstem_exec::scan::ScanBatches;
 use mainstem_rows::schema::{Column, quoted};
-use mainstem_syntax::error::SqlError;
+use mainstem_syntax::error::{ErrorClass, SqlError};
 use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Name, ObjectKind, Statement, relations};
 use mainstem_views::broken::Broken;
@@ -243,10 +243,14 @@ impl Session {
                 .ok_or_else(|| super::missing(view, &catalog))?;
             if found.kind() != ObjectKind::View {
                 let error = SqlError::new(format!("{} is a {}", view.text, found.kind()));
-                return Err(error.of(mainstem_syntax::error::ErrorClass::WrongKind));
+                return Err(error.of(ErrorClass::WrongKind));
             }
             self.checked.clear();
-            self.wait_for(&catalog.origins([view.text.clone()])).await
+            self.wait_for(&catalog.origins([view.text.clone()])).await?;
+            let unseen = self.unseen_writes(&catalog, &[&view.text]);
+            unseen.map_or(Ok(()), |it| {
+                Err(SqlError::new(it).of(ErrorClass::Unsupported))
+            })
         })
     }
 

@@ -26,7 +26,9 @@ pub(super) struct Checked {
 impl Session {
     /// `None` if the query needs the planner.
     pub(super) async fn look_up(&mut self, query: &ast::Query) -> Result<Option<Rows>, SqlError> {
-        let Some(lookup) = PlainLookup::of(query).filter(|_| self.has_caches) else {
+        // An index has only committed rows.
+        let has_index = self.has_caches && !self.has_uncommitted_writes();
+        let Some(lookup) = PlainLookup::of(query).filter(|_| has_index) else {
             return Ok(None);
         };
         if self.fresh(&lookup).is_none() {

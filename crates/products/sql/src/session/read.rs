@@ -18,6 +18,7 @@ use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Emit, ObjectKind};
 
 use super::undeclared::{self, Resolved, with_way_to_text};
+use super::write::MARKERS;
 use super::{GLANCE, Session, lakes, named_in, retention};
 use crate::catalog::definitions::next::{Next, Phase};
 use crate::catalog::definitions::{Catalog, Definition};
@@ -84,10 +85,8 @@ impl Session {
         let read = named_in(&query, &catalog);
         read.iter().try_for_each(|it| catalog.check_readable(it))?;
         warnings.extend(self.begin_reading(&catalog, &read).await?);
-        let snapshot = match Emit::of(&query) {
-            Some(_) => Some(QuerySnapshot::default()),
-            None => self.snapshot(&catalog, &read).await?,
-        };
+        warnings.extend(self.unseen_writes(&catalog, &read));
+        let snapshot = Box::pin(self.choose_ends(&query, &catalog, &read)).await?;
         let (Some(mut snapshot), Some(ids)) = (snapshot, self.pin(&catalog, &read).await?) else {
             return Ok(None);
         };
@@ -115,6 +114,7 @@ impl Session {
                 let notes = query::Notes {
                     ids,
                     snapshot,
+                    uncommitted: self.uncommitted(),
                     connection: self.queries.clone(),
                     hint: Box::new(move |error| with_way_to_text(error, &typed)),
                     has_raw_keys: false,
@@ -134,6 +134,26 @@ impl Session {
             has_snapshot,
             ..rows
         }))
+    }
+
+    /// See [`Self::snapshot`].
+    async fn choose_ends(
+        &mut self,
+        query: &ast::Query,
+        catalog: &Catalog,
+        names: &[&str],
+    ) -> Result<Option<QuerySnapshot>, SqlError> {
+        if Emit::of(query).is_some() {
+            return Ok(Some(QuerySnapshot::default()));
+        }
+        if !query.locks.is_empty() && self.transaction.is_some() {
+            self.lock_rows(catalog, names).await?;
+        }
+        // The search can wait for a view for long, and commits shouldn't wait with it.
+        let has_view = (names.iter()).any(|it| catalog.get(it).is_some_and(Definition::is_job));
+        let topics = names.iter().filter_map(|it| catalog.topic_of(it));
+        let _markers = MARKERS.shared(topics.filter(|_| !has_view).collect()).await;
+        self.snapshot(catalog, names).await
     }
 
     /// Those that the user may read.

@@ -109,7 +109,8 @@ impl Session {
                 first_row: count + 1,
                 writes: true,
             };
-            count += self.copy((name, &[]), batch).await?;
+            // The table exists at once, also in a transaction. So do its rows, which may be many.
+            count += Box::pin(self.copy_rows((name, &[]), batch, false)).await?;
         }
         self.changed_rows = count;
         self.warnings.extend(rows.all_warnings());

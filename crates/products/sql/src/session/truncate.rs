@@ -21,7 +21,7 @@ impl Session {
     pub(super) async fn truncate(
         &mut self,
         name: &Name,
-        rows: Box<ast::Query>,
+        rows: &ast::Query,
     ) -> Result<StatementResult, SqlError> {
         let all = self.connected().await?.definitions.catalog().await?;
         let (shown, text) = (visible(&self.rights, all.clone()), &name.text);
@@ -53,6 +53,12 @@ impl Session {
         // Otherwise an open transaction would hide committed records now, and show them later.
         let cluster = self.connected().await?.cluster.clone();
         wait_until_visible(&cluster, topic).await?;
+        if self.transaction.is_some() {
+            self.truncate_later(text, schema).await?;
+            return Ok(StatementResult::Done(format!(
+                "COMMIT will delete the records of topic {topic}"
+            )));
+        }
         let user = self.user().await?;
         for ((_, partition), end) in traces::ends(&cluster, &[topic]).await? {
             user.delete_records(topic, partition, end).await?;
@@ -65,7 +71,7 @@ impl Session {
 }
 
 /// Fails if a job reads the topic under any name, or if a TABLE describes it.
-fn check_unread(
+pub(super) fn check_unread(
     name: &str,
     topic: &str,
     (all, shown): (&Catalog, &Catalog),

@@ -1,10 +1,15 @@
 //! `INSERT ... VALUES` and `COPY`: write records once, as the user. All rows are checked before the first is sent.
+//!
+//! In a [`Transaction`], the records wait for its commit.
 
 mod change;
-mod overlap;
+mod commit;
+mod conflict;
+mod locks;
 mod placement;
 mod remainder;
 mod target;
+mod transaction;
 
 use std::time::Instant;
 
@@ -14,6 +19,7 @@ use datafusion::sql::sqlparser::ast;
 use futures::StreamExt;
 use futures::future::LocalBoxFuture;
 use mainstem_client::{Cluster, DryRun, NewRecord, Producer, ProducerOptions, Record, when};
+use mainstem_exec::topics;
 use mainstem_protocol::Str;
 use mainstem_rows::schema::{Format, TopicSchema};
 use mainstem_syntax::error::{ErrorClass, SqlError};
@@ -25,7 +31,11 @@ use super::output::create_output;
 use super::{Session, StatementResult, retention};
 use crate::limits::INSERT_TARGET_AGE;
 use crate::session::values::{self, Values, in_zone, rows_as_json};
+pub(super) use commit::Committer;
+pub(super) use locks::MARKERS;
 use target::Target;
+use transaction::WriteKind;
+pub use transaction::{Savepoint, Transaction};
 
 pub(super) struct Inserting {
     name: String,
@@ -92,9 +102,15 @@ impl Session {
         }
         let objects = (values.fill(&computed), 1);
         let records = self.encode((into, columns), target, objects).await?;
-        let count = self.insert_records(into, target, &records).await?;
-        // The first record can decide the form of later ones.
-        self.inserting = Some(inserting).filter(|it| it.target.newest.is_some());
+        match self.transaction {
+            Some(_) => self.insert_later(into, target, records).await?,
+            None => self.insert_now(into, target, &records).await?,
+        }
+        // The topic's first record can decide the form of later ones.
+        if target.newest.is_some() || self.transaction.is_some() {
+            self.inserting = Some(inserting);
+        }
+        let count = in_words(self.changed_rows);
         Ok(StatementResult::Done(format!(
             "inserted {count} into {}",
             into.text
@@ -116,24 +132,37 @@ impl Session {
         place: (&'a Name, &'a [Name]),
         batch: CopyBatch,
     ) -> LocalBoxFuture<'a, Result<usize, SqlError>> {
-        Box::pin(async move {
-            self.checked.clear();
-            let mut target = self.target(place.0).await?;
-            let is_gone = |name: &&String| target.rows.columns.iter().all(|it| it.name != **name);
-            if let Some(name) = batch.columns.iter().find(is_gone) {
-                let message = format!("{} has lost its column \"{name}\" meanwhile", place.0.text);
-                return Err(SqlError::new(message).of(ErrorClass::NoColumn));
-            }
-            let objects = (batch.objects, batch.first_row);
-            let records = self.encode(place, &mut target, objects).await?;
-            let checked = self.dry_run(&mut target, &records).await;
-            checked.map_err(|error| error.hint("nothing is inserted"))?;
-            if !batch.writes {
-                return Ok(0);
-            }
-            self.insert_records(place.0, &mut target, &records).await?;
-            Ok(self.changed_rows)
-        })
+        let is_deferred = self.transaction.is_some();
+        Box::pin(self.copy_rows(place, batch, is_deferred))
+    }
+
+    /// If it `is_deferred`, the rows go to the open transaction.
+    pub(super) async fn copy_rows(
+        &mut self,
+        place: (&Name, &[Name]),
+        batch: CopyBatch,
+        is_deferred: bool,
+    ) -> Result<usize, SqlError> {
+        self.checked.clear();
+        let mut target = self.target(place.0).await?;
+        let is_gone = |name: &&String| target.rows.columns.iter().all(|it| it.name != **name);
+        if let Some(name) = batch.columns.iter().find(is_gone) {
+            let message = format!("{} has lost its column \"{name}\" meanwhile", place.0.text);
+            return Err(SqlError::new(message).of(ErrorClass::NoColumn));
+        }
+        let objects = (batch.objects, batch.first_row);
+        let records = self.encode(place, &mut target, objects).await?;
+        if batch.writes && is_deferred {
+            self.insert_later(place.0, &mut target, records).await?;
+            return Ok(self.changed_rows);
+        }
+        let checked = self.dry_run(&mut target, &records).await;
+        checked.map_err(|error| error.hint("nothing is inserted"))?;
+        if !batch.writes {
+            return Ok(0);
+        }
+        self.insert_now(place.0, &mut target, &records).await?;
+        Ok(self.changed_rows)
     }
 
     /// Checks JSON objects, and turns them into records.
@@ -150,7 +179,7 @@ impl Session {
         }
         let objects = in_zone(objects, &target.rows, self.time_zone.as_deref())?;
         let batch = self.decode(&target.declared, columns, (objects, first_row))?;
-        if target.producer.is_none() {
+        if !target.is_checked {
             self.learn_keys(target).await?;
         }
         let mut records = Vec::new();
@@ -173,16 +202,29 @@ impl Session {
         Ok(records)
     }
 
-    /// Returns their count in words.
-    async fn insert_records(
+    async fn insert_now(
         &mut self,
         into: &Name,
         target: &mut Target,
         records: &[Outgoing],
-    ) -> Result<String, SqlError> {
-        let count = in_words(self.send(target, records).await?.len());
+    ) -> Result<(), SqlError> {
+        self.send(target, records).await?;
+        let count = in_words(records.len());
         self.audit("sql.insert", &into.text, None, Some(&count));
-        Ok(count)
+        Ok(())
+    }
+
+    async fn insert_later(
+        &mut self,
+        into: &Name,
+        target: &mut Target,
+        records: Vec<Outgoing>,
+    ) -> Result<(), SqlError> {
+        self.changed_rows = records.len();
+        let write = self.prepare_write((WriteKind::Insert, &into.text), target, records);
+        let write = write.await?;
+        let transaction = self.transaction.as_mut();
+        transaction.expect("a transaction is open").add(write)
     }
 
     /// Fails if a schema has changed a value. For example, it may count milliseconds, or lack a field.
@@ -251,8 +293,12 @@ impl Session {
         all.project(&rows.stored_places()).map_err(failed)
     }
 
-    /// Fails if the broker would reject a record, for example by its size or a contract.
-    async fn dry_run(&mut self, target: &mut Target, records: &[Outgoing]) -> Result<(), SqlError> {
+    /// Fails if the broker would reject a record, for example by its size or a contract. Returns how many a contract would divert.
+    async fn dry_run(
+        &mut self,
+        target: &mut Target,
+        records: &[Outgoing],
+    ) -> Result<i64, SqlError> {
         let (user, topic) = (
             self.open_topic(target).await?,
             Str::from(&target.rows.topic),
@@ -266,18 +312,21 @@ impl Session {
             }
             dry_run.flush().await
         };
-        checked.await.map_err(failed)
+        checked.await.map_err(failed)?;
+        Ok(dry_run.diverted())
     }
 
     /// Creates the topic if it is missing. Returns the user's client.
     async fn open_topic(&mut self, target: &mut Target) -> Result<Cluster, SqlError> {
         let (user, rows) = (self.user().await?, &target.rows);
-        if user.find_topic(&rows.topic).await?.is_none() {
+        let Some(found) = user.find_topic(&rows.topic).await? else {
             create_output(&user, rows).await?;
+            target.topic_id = topics::find(&user, &rows.topic).await?.id;
             target.producer = None;
-        } else if !rows.is_table()
-            && target.producer.is_none()
-            && retention::compacts(&user, &rows.topic).await?
+            return Ok(user);
+        };
+        target.topic_id = found.id;
+        if !rows.is_table() && !target.is_checked && retention::compacts(&user, &rows.topic).await?
         {
             let message = format!(
                 "topic {} is compacted, so its records need keys",
@@ -288,12 +337,8 @@ impl Session {
         Ok(user)
     }
 
-    /// Returns when the records are committed, with their offsets as far as the cluster has told them.
-    async fn send(
-        &mut self,
-        target: &mut Target,
-        records: &[Outgoing],
-    ) -> Result<Vec<Option<i64>>, SqlError> {
+    /// Returns when the records are committed.
+    async fn send(&mut self, target: &mut Target, records: &[Outgoing]) -> Result<(), SqlError> {
         let user = self.open_topic(target).await?;
         let options = ProducerOptions {
             stop_at_failure: true,
@@ -303,7 +348,7 @@ impl Session {
             .producer
             .get_or_insert_with(|| Producer::new(&user, options));
         let topic = Str::from(&target.rows.topic);
-        let headers = mainstem_exec::topics::own_headers(&target.rows);
+        let headers = topics::own_headers(&target.rows);
         let (mut deliveries, mut unsent) = (Vec::new(), None);
         for Outgoing {
             partition,
@@ -325,20 +370,21 @@ impl Session {
             }
         }
         producer.flush();
-        let (mut offsets, mut refused) = (Vec::new(), None);
+        let (mut stored, mut refused) = (0, None);
         for delivery in deliveries {
             match delivery.await {
-                Ok(delivered) => offsets.push(delivered.offset),
+                Ok(_) => stored += 1,
                 Err(error) => refused = refused.or(Some(error)),
             }
         }
-        let (stored, all) = (offsets.len(), records.len());
+        let all = records.len();
+        target.is_checked = true;
         self.changed_rows = stored;
         match refused.or(unsent) {
             Some(error) => Err(SqlError::new(format!(
                 "{error}; the cluster has confirmed {stored} of {all} rows"
             ))),
-            None => Ok(offsets),
+            None => Ok(()),
         }
     }
 }

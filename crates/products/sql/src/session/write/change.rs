@@ -1,40 +1,56 @@
 //! `UPDATE` and `DELETE`: a query chooses the rows of a table, and each gets a new record.
+//!
+//! Outside a transaction, the statement commits its records itself. After a conflict it runs again, so it sees the other writer's version.
+
+use std::time::Instant;
 
 use datafusion::arrow::array::{AsArray, RecordBatch};
 use datafusion::arrow::datatypes::{Int32Type, Int64Type};
 use datafusion::sql::sqlparser::ast;
 use futures::StreamExt;
-use mainstem_syntax::error::SqlError;
+use mainstem_exec::topics::wait_until_visible;
+use mainstem_security::sasl::random_bytes;
+use mainstem_stdx::Backoff;
+use mainstem_syntax::error::{ErrorClass, SqlError};
 use mainstem_syntax::statement::Name;
 use mainstem_views::limits::BATCH_BYTES;
 
-use super::overlap::Overlap;
+use super::commit::Committing;
+use super::locks::COMMIT_TURNS;
 use super::target::{KeyForm, Target};
+use super::transaction::{Write, WriteKind};
 use super::{Outgoing, failed, in_words, remainder};
-use crate::limits::DELETED_ROWS_MAX;
+use crate::jobs::traces;
+use crate::limits::{CONFLICT_BACKOFF, CONFLICT_TIME_MAX, DELETED_ROWS_MAX};
 use crate::session::values::{self, rows_as_json};
 use crate::session::{Session, StatementResult};
+
+/// An `UPDATE` or a `DELETE`.
+#[derive(Clone, Copy)]
+struct RowChange<'a> {
+    table: &'a Name,
+    /// The columns that an `UPDATE` assigns.
+    columns: Option<&'a [Name]>,
+    rows: &'a ast::Query,
+}
 
 impl Session {
     /// `rows` selects the table's columns, `_key` and `_partition`.
     pub(in crate::session) async fn delete(
         &mut self,
-        from: &Name,
-        rows: Box<ast::Query>,
+        table: &Name,
+        rows: &ast::Query,
     ) -> Result<StatementResult, SqlError> {
-        let (mut target, overlap) = self.begin_change("DELETE", from).await?;
-        let records = self.tombstones(&target, rows).await?;
-        let count = self
-            .change_rows(
-                ("sql.delete", "deleted"),
-                from,
-                (&mut target, overlap),
-                records,
-            )
-            .await?;
+        let columns = None;
+        let count = Box::pin(self.change_rows(RowChange {
+            table,
+            columns,
+            rows,
+        }))
+        .await?;
         Ok(StatementResult::Done(format!(
             "deleted {count} from {}",
-            from.text
+            table.text
         )))
     }
 
@@ -43,12 +59,96 @@ impl Session {
         &mut self,
         table: &Name,
         columns: &[Name],
-        rows: Box<ast::Query>,
+        rows: &ast::Query,
     ) -> Result<StatementResult, SqlError> {
-        let (mut target, overlap) = self.begin_change("UPDATE", table).await?;
+        let columns = Some(columns);
+        let count = Box::pin(self.change_rows(RowChange {
+            table,
+            columns,
+            rows,
+        }))
+        .await?;
+        Ok(StatementResult::Done(format!(
+            "updated {count} of {}",
+            table.text
+        )))
+    }
+
+    /// Returns the number of rows in words.
+    async fn change_rows(&mut self, change: RowChange<'_>) -> Result<String, SqlError> {
+        let mut backoff = Backoff::new(CONFLICT_BACKOFF.0, CONFLICT_BACKOFF.1);
+        let (mut first_conflict, mut turn) = (None, None);
+        while let Some(write) = Box::pin(self.read_change(change)).await? {
+            if let Some(transaction) = &mut self.transaction {
+                return transaction.add(write).map(|()| in_words(self.changed_rows));
+            }
+            if turn.is_none() {
+                turn = Some(COMMIT_TURNS.exclusive([write.topic()].into()).await);
+            }
+            let committing = Committing::begin(self);
+            let error = match Box::pin(self.commit_writes(&[&write])).await {
+                Ok(()) => break,
+                Err(error) => error,
+            };
+            drop(committing);
+            let is_first = first_conflict.is_none();
+            let since = first_conflict.get_or_insert_with(Instant::now);
+            if error.fault != ErrorClass::Conflict || since.elapsed() > CONFLICT_TIME_MAX {
+                return Err(error);
+            }
+            self.warnings.clear();
+            // The second attempt keeps the turn while it reads, so only another process can win again.
+            if !is_first {
+                drop(turn.take());
+                tokio::time::sleep(backoff.next(u64::from_le_bytes(random_bytes()))).await;
+                turn = Some(COMMIT_TURNS.exclusive([write.topic()].into()).await);
+            }
+        }
+        Ok(in_words(self.changed_rows))
+    }
+
+    /// `None` if the statement finds no rows.
+    async fn read_change(&mut self, change: RowChange<'_>) -> Result<Option<Write>, SqlError> {
+        let (table, rows) = (change.table, Box::new(change.rows.clone()));
+        let (kind, statement) = match change.columns {
+            Some(_) => (WriteKind::Update, "UPDATE"),
+            None => (WriteKind::Delete, "DELETE"),
+        };
+        let mut target = self.target(table).await?;
+        if !target.rows.is_table() {
+            let error = SqlError::new(format!("{} is a SOURCE, which is append-only", table.text));
+            return Err(error
+                .hint(format!("{statement} needs a TABLE with a PRIMARY KEY"))
+                .at(table.place));
+        }
+        self.learn_keys(&mut target).await?;
+        // An open transaction would hide committed rows from the query.
+        let user = self.user().await?;
+        wait_until_visible(&user, &target.rows.topic).await?;
+        let read_at = traces::ends(&user, &[&target.rows.topic]).await?;
+        let records = match change.columns {
+            Some(columns) => self.new_rows((table, columns), &mut target, rows).await?,
+            None => self.tombstones(&target, rows).await?,
+        };
+        self.changed_rows = records.len();
+        if records.is_empty() {
+            return Ok(None);
+        }
+        let write = self.prepare_write((kind, &table.text), &mut target, records);
+        let mut write = write.await?;
+        write.read_at = Some(read_at);
+        Ok(Some(write))
+    }
+
+    async fn new_rows(
+        &mut self,
+        (table, columns): (&Name, &[Name]),
+        target: &mut Target,
+        rows: Box<ast::Query>,
+    ) -> Result<Vec<Outgoing>, SqlError> {
         values::columns(&target.rows, columns)?;
-        check_outside_key(&target, columns)?;
-        remainder::check_declared(table, &target)?;
+        check_outside_key(target, columns)?;
+        remainder::check_declared(table, target)?;
         let mut places = Vec::new();
         let (mut found, mut records, mut bytes) = (self.query(rows).await?, Vec::new(), 0);
         while let Some(batch) = found.batches.next().await {
@@ -67,7 +167,7 @@ impl Session {
             let objects =
                 RecordBatch::try_from_iter(Vec::from_iter(new)).and_then(|it| rows_as_json(&it));
             let objects = (objects.map_err(failed)?, records.len() + 1);
-            let encoded = self.encode((table, &[]), &mut target, objects).await;
+            let encoded = self.encode((table, &[]), target, objects).await;
             let partitions = batch.column(first_value - 2).as_primitive::<Int32Type>();
             let offsets = batch.column(first_value - 1).as_primitive::<Int64Type>();
             places.extend(partitions.iter().flatten().zip(offsets.iter().flatten()));
@@ -84,62 +184,13 @@ impl Session {
             }
             check_update_size(records.len(), bytes)?;
         }
-        remainder::copy_fields((&target, columns), &overlap, &places, &mut records).await?;
+        let old = (
+            &self.user().await?,
+            self.uncommitted().remove(&target.rows.topic),
+        );
+        remainder::copy_fields((target, columns), old, &places, &mut records).await?;
         self.warnings.extend(found.all_warnings());
-        let count = self
-            .change_rows(
-                ("sql.update", "updated"),
-                table,
-                (&mut target, overlap),
-                records,
-            )
-            .await?;
-        Ok(StatementResult::Done(format!(
-            "updated {count} of {}",
-            table.text
-        )))
-    }
-
-    async fn begin_change(
-        &mut self,
-        statement: &str,
-        table: &Name,
-    ) -> Result<(Target, Overlap), SqlError> {
-        let mut target = self.target(table).await?;
-        if !target.rows.is_table() {
-            let error = SqlError::new(format!("{} is a SOURCE, which is append-only", table.text));
-            return Err(error
-                .hint(format!("{statement} needs a TABLE with a PRIMARY KEY"))
-                .at(table.place));
-        }
-        self.learn_keys(&mut target).await?;
-        let overlap = Overlap::begin(self.user().await?, &target.rows.topic).await?;
-        Ok((target, overlap))
-    }
-
-    /// Sends the records, except for those whose rows others have written meanwhile. Returns their count in words.
-    async fn change_rows(
-        &mut self,
-        (action, done): (&'static str, &str),
-        table: &Name,
-        (target, mut overlap): (&mut Target, Overlap),
-        mut records: Vec<Outgoing>,
-    ) -> Result<String, SqlError> {
-        let chosen = records.len();
-        if chosen > 1 {
-            let checked = self.dry_run(target, &records).await;
-            checked.map_err(|error| error.hint(format!("nothing is {done}")))?;
-        }
-        overlap.spare_written(&mut records).await?;
-        let offsets = self.send(target, &records).await?;
-        self.audit(action, &table.text, Some(&in_words(records.len())), None);
-        self.changed_rows -= overlap.restore_written(&records, offsets).await?;
-        if self.changed_rows < chosen {
-            let kept = in_words(chosen - self.changed_rows);
-            let warning = format!("others have written {kept} meanwhile, and their versions stay");
-            self.warnings.push(warning);
-        }
-        Ok(in_words(self.changed_rows))
+        Ok(records)
     }
 
     async fn tombstones(

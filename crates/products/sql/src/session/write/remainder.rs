@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_client::Record;
+use mainstem_client::{Cluster, Isolation, Record};
+use mainstem_exec::scan::UncommittedWrites;
 use mainstem_rows::schema::{Column, identifier, named};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Name;
@@ -11,8 +12,9 @@ use serde_json::Value;
 
 use super::Outgoing;
 use super::change::check_update_size;
-use super::overlap::Overlap;
+use super::conflict::RangeReader;
 use super::target::Target;
+use super::transaction::FIRST_OFFSET;
 use crate::session::values::fields;
 
 /// Fails if the topic's schema has a field that the new records would lack. Only JSON can be copied without its type.
@@ -39,7 +41,7 @@ pub(super) fn check_declared(table: &Name, target: &Target) -> Result<(), SqlErr
 /// Copies the unassigned fields from the old records. `places` has the partition and the offset of each.
 pub(super) async fn copy_fields(
     (target, assigned): (&Target, &[Name]),
-    overlap: &Overlap,
+    (user, uncommitted): (&Cluster, Option<UncommittedWrites>),
     places: &[(i32, i64)],
     records: &mut [Outgoing],
 ) -> Result<(), SqlError> {
@@ -49,23 +51,32 @@ pub(super) async fn copy_fields(
     let mut order = Vec::from_iter(0..places.len());
     order.sort_by_key(|at| places[*at]);
     let (mut next, mut ends, mut bytes) = (BTreeMap::new(), BTreeMap::new(), 0);
-    for (partition, offset) in order.iter().map(|at| places[*at]) {
+    let sorted = order.iter().map(|at| places[*at]);
+    for (partition, offset) in sorted.filter(|it| it.1 < FIRST_OFFSET) {
         let place = (target.rows.topic.as_str().into(), partition);
         next.entry(place.clone()).or_insert(offset);
         ends.insert(place, offset + 1);
     }
-    let mut visit = |old: Record| {
+    let mut visit = |old: &Record| {
         let found = order.binary_search_by_key(&(old.partition, old.offset), |at| places[*at]);
-        if let (Ok(found), Some(old)) = (found, old.value)
+        if let (Ok(found), Some(old)) = (found, &old.value)
             && let Some(new) = &mut records[order[found]].value
-            && let Some(both) = merged(&old, new, &target.rows.columns, assigned)?
+            && let Some(both) = merged(old, new, &target.rows.columns, assigned)?
         {
             bytes += both.len();
             *new = both.into_bytes();
         }
         check_update_size(0, bytes)
     };
-    overlap.read(&mut next, &ends, &mut visit).await
+    let mut reader = RangeReader::new(user, Isolation::ReadCommitted, &next, &ends);
+    while let Some(records) = reader.next().await? {
+        records.iter().try_for_each(&mut visit)?;
+    }
+    let statements = uncommitted.unwrap_or_default().statements;
+    statements
+        .iter()
+        .flat_map(|it| it.iter())
+        .try_for_each(visit)
 }
 
 /// `None` unless both are JSON objects.

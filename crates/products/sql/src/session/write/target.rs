@@ -2,6 +2,8 @@
 //!
 //! Invariant: a row of a TABLE gets the record key that the topic's other writers give it. With another one, it could land in another partition.
 
+use std::sync::Arc;
+
 use datafusion::arrow::array::RecordBatch;
 use mainstem_client::{Producer, Record};
 use mainstem_registry::LatestVersion;
@@ -26,7 +28,11 @@ use crate::session::{Session, places};
 pub(super) struct Target {
     pub(super) declared: TopicSchema,
     /// Without the computed columns.
-    pub(super) rows: TopicSchema,
+    pub(super) rows: Arc<TopicSchema>,
+    /// False for an undeclared topic.
+    pub(super) is_declared: bool,
+    /// Empty until the topic is opened.
+    pub(super) topic_id: String,
     pub(super) newest: Option<Record>,
     /// The newest records of each partition.
     pub(super) sample: Sample,
@@ -39,7 +45,8 @@ pub(super) struct Target {
     pub(super) key: KeyForm,
     /// The warning if its name hides a topic.
     pub(super) hiding: Vec<String>,
-    /// Set once rows were sent. The keys and the topic are then known to fit.
+    /// True once rows were accepted. The keys and the topic are then known to fit.
+    pub(super) is_checked: bool,
     pub(super) producer: Option<Producer>,
 }
 
@@ -102,7 +109,10 @@ impl Session {
             None => KeyForm::Text,
         };
         Ok(Target {
-            rows: rows.stored(),
+            rows: Arc::new(rows.stored()),
+            is_declared: shown.get(&name.text).is_some_and(|it| !it.is_inferred()),
+            topic_id: String::new(),
+            is_checked: false,
             declared: rows,
             newest,
             sample,
@@ -137,7 +147,7 @@ impl Session {
 
     /// Registers Avro schemas, and takes the form of the keys from the newest record.
     pub(super) async fn learn_keys(&self, target: &mut Target) -> Result<(), SqlError> {
-        let (registry, rows) = (self.registry(), &target.rows);
+        let (registry, rows) = (self.registry(), &*target.rows);
         if target.foreign.is_some() {
             if rows.is_table() && self.foreign_schema(&rows.topic, "key").await?.is_some() {
                 return Err(other_keys(&rows.topic));
