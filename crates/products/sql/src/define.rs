@@ -11,6 +11,7 @@ use std::cell::LazyCell;
 use std::path::{Path, PathBuf};
 
 use datafusion::sql::sqlparser::ast;
+use mainstem_dialect::meaning::Edition;
 use mainstem_exec::sink::SinkJob;
 use mainstem_jobs::Body;
 use mainstem_rows::schema::TopicSchema;
@@ -55,7 +56,8 @@ impl Draft<'_> {
         query: Box<ast::Query>,
         options: WithOptions,
     ) -> Result<(Definition, Query), SqlError> {
-        self.view_storing(name, query, options, &|it| self.catalog.is_loaded(it))
+        let may_store = |it: &str| self.catalog.is_loaded(it);
+        self.view_storing(name, query, (options, Edition::Complete), &may_store)
     }
 
     /// `may_store` chooses the sources of which the view may store every row.
@@ -63,11 +65,12 @@ impl Draft<'_> {
         &self,
         name: &Name,
         mut query: Box<ast::Query>,
-        options: WithOptions,
+        (options, edition): (WithOptions, Edition),
         may_store: &dyn Fn(&str) -> bool,
     ) -> Result<(Definition, Query), SqlError> {
         let expansion = self.catalog.expand(&mut query)?.expansion;
         let mut view = View::new(name, query, options, self.catalog.topics())?;
+        view.edition = edition;
         check_topic(name, &view.topic, self.catalog)?;
         let (body, result) = view.plan_or_store(may_store)?;
         let is_on_flink = view.flink.is_some();

@@ -4,11 +4,12 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_dialect::computed::parse;
+use mainstem_dialect::meaning::Edition;
 use mainstem_exec::sink::Destination;
 use mainstem_jobs::{dead_letter_topic, late_topic};
 use mainstem_rows::schema::{Column, ColumnType, TopicSchema, identifier};
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{ObjectKind, Statement};
+use mainstem_syntax::statement::{ObjectKind, Statement, same_text};
 use mainstem_views::pipeline::QueryInput;
 
 use crate::catalog::definitions::{Catalog, Definition};
@@ -167,9 +168,11 @@ pub(crate) fn plan(
         let kept = (readers != Readers::Rebuilt && !steps.iter().any(starts_over))
             .then(|| continued((other, old), (before, &after), readers));
         let (mut new, query) = match (statements.get(other), kept.flatten()) {
-            (Some(&(statement, text)), _) => define((statement.clone(), text), old, &after)?,
+            (Some(&(statement, text)), _) => {
+                define((statement.clone(), text), (other, old), (before, &after))?
+            }
             (None, Some(new)) => (new, None),
-            (None, None) => again(old, &after).map_err(blocked)?,
+            (None, None) => again((other, old), (before, &after)).map_err(blocked)?,
         };
         if old.is_held && new.is_on_flink() {
             let message =
@@ -216,8 +219,8 @@ pub(crate) fn plan(
 
 fn define(
     (statement, text): (Statement, &str),
-    old: &Definition,
-    catalog: &Catalog,
+    job @ (_, old): (&str, &Definition),
+    (before, catalog): (&Catalog, &Catalog),
 ) -> Result<(Definition, Option<Query>), SqlError> {
     let draft = Draft {
         statement: text,
@@ -236,7 +239,11 @@ fn define(
             let has_stored =
                 |it: &str| old.stores_sources() && old.reads.iter().any(|own| own == it);
             let may_store = |it: &str| has_stored(it) || catalog.is_loaded(it);
-            let (new, query) = draft.view_storing(&name, query, options, &may_store)?;
+            let edition = match same_text(&old.statement, text) && has_plain_lookup(job, before) {
+                true => Edition::Incremental,
+                false => Edition::Complete,
+            };
+            let (new, query) = draft.view_storing(&name, query, (options, edition), &may_store)?;
             check_dead_letters(&new, catalog)?;
             Ok((new, Some(query)))
         }
@@ -246,8 +253,19 @@ fn define(
     }
 }
 
+/// True if a plain `JOIN` in this view may mean a lookup. It keeps that meaning until its statement changes, because a rebuild can be automatic.
+fn has_plain_lookup(job: (&str, &Definition), catalog: &Catalog) -> bool {
+    let view = Subject::of(job, catalog).and_then(Subject::into_view);
+    view.is_ok_and(|it| {
+        it.edition < Edition::Complete && it.plan().is_ok_and(|it| it.0.has_lookup())
+    })
+}
+
 /// Plans a stored statement for its new inputs.
-fn again(old: &Definition, catalog: &Catalog) -> Result<(Definition, Option<Query>), SqlError> {
+fn again(
+    job @ (_, old): (&str, &Definition),
+    (before, catalog): (&Catalog, &Catalog),
+) -> Result<(Definition, Option<Query>), SqlError> {
     let kept = Definition {
         unfinished: None,
         ..old.clone()
@@ -268,7 +286,7 @@ fn again(old: &Definition, catalog: &Catalog) -> Result<(Definition, Option<Quer
             .asides_mut()
             .insert(format!("{name}()"), function);
     }
-    let (new, query) = define((parsed.statement, &old.statement), old, &pinned)?;
+    let (new, query) = define((parsed.statement, &old.statement), job, (before, &pinned))?;
     Ok((
         Definition {
             owner: kept.owner,
@@ -411,3 +429,6 @@ fn with_wider_integers(old: &TopicSchema, new: &TopicSchema) -> TopicSchema {
     }
     rows
 }
+
+#[cfg(test)]
+mod tests;
