@@ -48,6 +48,8 @@ def guard() -> None:
     worker.restart()
     connect("moved", Service(lambda _: (307, {"Location": service.url}, b"")).url, {})
     check("a redirect fails the task", "no redirect" in failure("moved"))
+    connect("quoted", Service(lambda request: (404, {}, f"Cannot POST {request.path}".encode())).url + "/zq7", {})
+    check("an error hides the path that the response quotes", "Cannot POST /[hidden]" in failure("quoted"))
     check("none of them has sent a request", service.stored(), [])
     connect("allowed", f"http://localhost:{service.server_port}", {})
     check("an allowed name works", wait("the request", service.stored)[0].body, b"1")

@@ -7,6 +7,8 @@ pub const BACKOFF_MAX: Duration = Duration::from_secs(10);
 pub const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
 /// How much of a response an error quotes.
 pub const EXCERPT_CHARS: usize = 200;
+/// A shorter part of a URL, such as `v1`, stays in that quote.
+pub const URL_TOKEN_BYTES_MIN: usize = 3;
 /// A token is replaced this long before it expires, or after half of its life if that is later.
 pub const TOKEN_MARGIN: Duration = Duration::from_secs(60);
 /// The calls in one request of a function.

@@ -10,6 +10,7 @@ use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
 use bytes::Bytes;
 use mainstem_plugin::{BadRecord, Config, Context, Error};
 use mainstem_security::http::{Guard, GuardError, HttpPeer, client};
+use mainstem_security::redact::Secrets;
 use mainstem_stdx::{Backoff, HIDDEN};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use reqwest::dns::Resolve;
@@ -19,7 +20,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::http::{self, HttpError, Response};
-use crate::limits::{BACKOFF_MAX, EXCERPT_CHARS, TOKEN_MARGIN};
+use crate::limits::{BACKOFF_MAX, EXCERPT_CHARS, TOKEN_MARGIN, URL_TOKEN_BYTES_MIN};
 use crate::options::{self, TOKEN_URL};
 use crate::verdict::{KnownError, ResponseRules, ResponseVerdict, retry_after};
 
@@ -47,18 +48,25 @@ pub fn idempotency_key(parts: &[&[u8]]) -> String {
     BASE64_URL_SAFE_NO_PAD.encode(&hash.finish().as_ref()[..24])
 }
 
-/// Its login as a header has it, and the values of its query that are long enough for a token, both as sent and decoded.
-fn url_secrets(url: &Url) -> Vec<String> {
+/// Its login as a header has it, and the parts of its path and its query, both as sent and decoded. Any of them can be a webhook's token.
+fn url_secrets(url: &Url) -> Secrets {
+    let mut secrets = Secrets::default();
     // Some services take a token as the user, without a password.
     let login = format!("{}:{}", url.username(), url.password().unwrap_or_default());
-    let login =
-        (login != ":").then(|| BASE64_STANDARD.encode(Vec::from_iter(percent_decode_str(&login))));
+    if login != ":" {
+        let login = Vec::from_iter(percent_decode_str(&login));
+        secrets.add(&BASE64_STANDARD.encode(login), HIDDEN);
+    }
     let pairs = url.query().unwrap_or_default().split('&');
-    let values = pairs
-        .filter_map(|pair| pair.split_once('='))
-        .map(|(_, value)| value.to_owned())
-        .chain(url.query_pairs().map(|(_, value)| value.into_owned()));
-    values.filter(|it| it.len() >= 8).chain(login).collect()
+    let values = pairs.map(|pair| pair.split_once('=').map_or(pair, |(_, value)| value));
+    let parts = url.path().split(['/', ':']).chain(values);
+    let forms = parts.flat_map(|it| [it.into(), percent_decode_str(it).decode_utf8_lossy()]);
+    for form in forms.chain(url.query_pairs().map(|(_, value)| value)) {
+        if form.len() >= URL_TOKEN_BYTES_MIN {
+            secrets.add(&form, HIDDEN);
+        }
+    }
+    secrets
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -88,7 +96,7 @@ pub struct HttpService {
     client: Client,
     origin: String,
     headers: HeaderMap,
-    url_secrets: Vec<String>,
+    url_secrets: Secrets,
     rules: ResponseRules,
     config: Config,
     token: Mutex<Token>,
@@ -236,25 +244,24 @@ impl HttpService {
         }
     }
 
-    /// The start of the body. A service may quote the request, so this hides the logins, the words of the headers, and the values in the URL.
+    /// The start of the body. A service may quote the request, so this hides the logins, the words of the headers, and the parts of the URL.
     pub(crate) fn excerpt(&self, response: &Response, token: Option<&str>) -> String {
         if matches!(response.status, 401 | 403 | 407) {
             return HIDDEN.to_owned();
         }
         let given = self.headers.values().filter(|value| value.is_sensitive());
         let words = given.filter_map(|value| value.to_str().ok()?.split_whitespace().next_back());
-        let body = String::from_utf8_lossy(&response.body).into_owned();
         let login = [
             self.config.text("connection.user"),
             self.config.text("connection.password"),
         ];
         let basic = BASE64_STANDARD.encode(login.join(":"));
-        let body = words
-            .chain(self.url_secrets.iter().map(String::as_str))
-            .chain((!login[1].is_empty()).then_some(&*basic))
-            .chain(token)
-            .fold(body, |body, secret| body.replace(secret, HIDDEN));
-        body.chars().take(EXCERPT_CHARS).collect()
+        let mut secrets = self.url_secrets.clone();
+        let logins = (!login[1].is_empty()).then_some(&*basic);
+        for secret in words.chain(logins).chain(token) {
+            secrets.add(secret, HIDDEN);
+        }
+        secrets.hide(&String::from_utf8_lossy(&response.body), EXCERPT_CHARS)
     }
 
     async fn send(
@@ -385,15 +392,26 @@ mod tests {
 
     #[test]
     fn the_secrets_of_a_url_have_the_forms_that_a_service_quotes() {
-        for (url, wanted) in [
-            ("http://user:p%40ss@a/", "dXNlcjpwQHNz"),
-            ("http://token@a/", "dG9rZW46"),
-            ("http://a/?key=abcd%2Befgh", "abcd%2Befgh"),
-            ("http://a/?key=abcd%2Befgh", "abcd+efgh"),
+        for (url, quoted, shown) in [
+            ("http://user:p%40ss@a/", "dXNlcjpwQHNz", "[hidden]"),
+            ("http://token@a/", "dG9rZW46", "[hidden]"),
+            ("http://a/?key=abcd%2Befgh", "abcd%2Befgh", "[hidden]"),
+            ("http://a/?key=abcd%2Befgh", "abcd+efgh", "[hidden]"),
+            ("http://a/?zq7", "no key zq7", "no key [hidden]"),
+            (
+                "http://a/v1/zq7",
+                "Cannot POST /v1/zq7",
+                "Cannot POST /v1/[hidden]",
+            ),
+            (
+                "http://a/bot1:zq7/api",
+                "rapid token zq7",
+                "rapid token [hidden]",
+            ),
+            ("http://a/?v=1", "line 1", "line 1"),
         ] {
             let secrets = url_secrets(&Url::parse(url).unwrap());
-            assert!(secrets.iter().any(|it| it == wanted), "{url}: {secrets:?}");
+            assert_eq!(secrets.hide(quoted, EXCERPT_CHARS), shown, "{url}");
         }
-        assert!(url_secrets(&Url::parse("http://a/?v=1").unwrap()).is_empty());
     }
 }
