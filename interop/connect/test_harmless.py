@@ -144,6 +144,16 @@ def test_a_snapshot_gives_way_to_migrations(request, node, eventually, kind):
     eventually("the rows", lambda: read(node, text.format("shop.")), (server.sql(text.format("")), ""))
 
 
+def test_a_long_migration_during_the_snapshot_leaves_the_new_source(postgres, node, eventually):
+    migrate(postgres, "CREATE TABLE big (id int PRIMARY KEY, note text); INSERT INTO big SELECT n, repeat('x', 1500) FROM generate_series(1, 40000) n")
+    with ThreadPoolExecutor() as threads, postgres.connect() as migration, migration.transaction():
+        created = threads.submit(node.run, "sql", "-e", source(postgres))
+        wait("the copy", lambda: postgres.sql("SELECT 1 FROM pg_stat_activity WHERE state = 'active' AND query LIKE 'SELECT \"id%big%'"), pause=0.02)
+        migration.execute("ALTER TABLE big ADD COLUMN z int")
+        created.result()
+    eventually("the rows", lambda: read(node, "SELECT count(*) FROM shop.big"), ([(40_000,)], ""))
+
+
 def test_drop_restores_only_the_identities_that_the_source_has_set(postgres, node):
     migrate(postgres, "; ".join(f"CREATE TABLE {it} (id int PRIMARY KEY, code int NOT NULL UNIQUE)" for it in ("plain", "whole", "indexed", "keyless")))
     migrate(postgres, "ALTER TABLE whole REPLICA IDENTITY FULL; ALTER TABLE indexed REPLICA IDENTITY USING INDEX indexed_code_key")

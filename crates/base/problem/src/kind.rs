@@ -22,6 +22,8 @@ pub enum ProblemKind {
     FlinkRestarts,
     /// The subject, a topic, lacks its first snapshot.
     WaitsForSnapshot,
+    /// A migration in the database has interrupted the snapshot of a source.
+    WaitsForMigration,
     /// The declaration of the subject, a topic, is getting wider columns.
     WaitsForWidening,
     /// The switch to the next version of a view can't go on.
@@ -100,6 +102,7 @@ impl ProblemKind {
             | Self::NoWorker
             | Self::FlinkRestarts
             | Self::WaitsForSnapshot
+            | Self::WaitsForMigration
             | Self::WaitsForWidening
             | Self::SwitchBlocked => (Recovery, Remedy::Wait),
             Self::StateDisk => (Recovery, Remedy::Manual),

@@ -64,6 +64,11 @@ struct Unreachable {
     message: String,
 }
 
+/// The cause of a retry, if nothing is wrong with the connector or its options.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+struct Migration(Cause);
+
 /// Why a task can't go on. After any of these, the runtime drops the source or sink.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -102,6 +107,15 @@ impl Error {
             Self::Retry(cause) => Some(&cause.downcast_ref::<Unreachable>()?.address),
             _ => None,
         }
+    }
+
+    /// A retry, because a migration in the database has interrupted a snapshot.
+    pub fn retry_after_migration(cause: impl Into<Cause>) -> Self {
+        Self::retry(Migration(cause.into()))
+    }
+
+    pub fn waits_for_migration(&self) -> bool {
+        matches!(self, Self::Retry(cause) if cause.is::<Migration>())
     }
 
     pub fn fatal(cause: impl Into<Cause>) -> Self {

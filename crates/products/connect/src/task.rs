@@ -99,6 +99,9 @@ impl TaskError {
         let (kind, address) = match self {
             Self::Log(error) => (error.problem_kind(), None),
             Self::Configs(_) | Self::NoOffsets(_) => (ProblemKind::ClusterUnavailable, None),
+            Self::Plugin(error) if error.waits_for_migration() => {
+                (ProblemKind::WaitsForMigration, None)
+            }
             Self::Plugin(error) => (ProblemKind::Unavailable, error.unreachable()),
             _ => (ProblemKind::Unavailable, None),
         };

@@ -157,9 +157,8 @@ impl From<CaptureError> for Error {
             Server(cause) if cause.is_retriable() => {
                 Self::retry_at(cause.unreachable().map(str::to_owned), error)
             }
-            Silent(_) | Closed | Garbled(_) | Unsettled | GaveWay | Uncommitted | TablesInUse => {
-                Self::retry(error)
-            }
+            Unsettled | GaveWay => Self::retry_after_migration(error),
+            Silent(_) | Closed | Garbled(_) | Uncommitted | TablesInUse => Self::retry(error),
             _ => Self::fatal(error),
         }
     }

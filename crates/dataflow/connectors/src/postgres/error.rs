@@ -216,6 +216,9 @@ impl From<PgWireError> for CaptureError {
 impl From<CaptureError> for Error {
     fn from(error: CaptureError) -> Self {
         let address = match &error {
+            CaptureError::Rewritten(_) | CaptureError::GaveWay | CaptureError::Vanished(_) => {
+                return Self::retry_after_migration(error);
+            }
             CaptureError::Unreachable { address, .. } => Some(address.clone()),
             _ => None,
         };
@@ -245,10 +248,13 @@ fn remedy(code: &str) -> &'static str {
         "28000" => ". Check database.user, database.sslmode and pg_hba.conf",
         "3D000" => ". Check database.dbname",
         "42501" => {
-            ". The user needs REPLICATION and SELECT on all rows. To publish tables, it must own them and have CREATE on the database"
+            ". The user needs REPLICATION, SELECT on all rows, and USAGE on the language plpgsql. To publish tables, it must own them and have CREATE on the database"
         }
         "42704" => {
             ". If the publication is newer than the slot, drop the slot and delete the offsets"
+        }
+        "53300" => {
+            ". During a snapshot, the source needs three connections besides that for replication"
         }
         "53400" => ". Raise max_replication_slots: a snapshot needs a second slot for a moment",
         _ => "",

@@ -178,6 +178,19 @@ impl JobReport {
             .find(|it| it.kind == ProblemKind::WaitsForView)
     }
 
+    /// True if a migration has interrupted the snapshot of a source. It continues by itself, so no statement fails for that.
+    pub(crate) fn waits_for_migration(&self) -> bool {
+        let interruption = self.problems.iter().rfind(|it| it.is_interruption());
+        interruption.is_some_and(|it| it.kind == ProblemKind::WaitsForMigration)
+    }
+
+    /// Why a connector doesn't work with its new definition.
+    pub(crate) fn failed_start(&self) -> Option<&str> {
+        let is_stuck = self.state == JobState::Retrying && !self.waits_for_migration();
+        let cause = self.problem.as_deref().filter(|_| is_stuck);
+        cause.or(self.failure())
+    }
+
     /// The failure of a definition that this release can't read. It needs no worker.
     pub(crate) fn of_unreadable(name: &str, definition: &Definition) -> Option<Self> {
         Some(Self {

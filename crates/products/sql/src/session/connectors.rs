@@ -121,9 +121,7 @@ impl Session {
             ))
             .hint(NO_WORKER)
         })?;
-        if let (JobState::Failed | JobState::Retrying, Some(cause)) =
-            (report.state, &report.problem)
-        {
+        if let Some(cause) = report.failed_start() {
             if is_new {
                 self.drop_connector(name, false).await?;
                 self.warnings.clear();
@@ -180,9 +178,7 @@ impl Session {
             .await_connector(name, true)
             .await?
             .ok_or_else(no_worker)?;
-        if let (JobState::Failed | JobState::Retrying, Some(cause)) =
-            (report.state, &report.problem)
-        {
+        if let Some(cause) = report.failed_start() {
             self.change_connector(name, &|it| it.statement.clone_from(&old.statement))
                 .await?;
             self.audit("sql.replace", name, Some(text), Some(&old.statement));
@@ -266,11 +262,14 @@ impl Session {
             if state != since.0 {
                 since = (state, Instant::now());
             }
-            let is_copying = awaits_snapshot && report.iter().any(|it| it.snapshot.is_some());
+            let is_migrating = report.iter().any(JobReport::waits_for_migration);
+            let is_copying = is_migrating || report.iter().any(|it| it.snapshot.is_some());
             let is_over = match state {
                 None | Some(JobState::Starting) => since.1.elapsed() > CONNECTOR_WAIT,
-                Some(JobState::Retrying) => since.1.elapsed() > CONNECTOR_RETRIES,
-                Some(JobState::Running) if is_copying => {
+                Some(JobState::Retrying) if !(is_migrating && awaits_snapshot) => {
+                    since.1.elapsed() > CONNECTOR_RETRIES
+                }
+                Some(JobState::Running | JobState::Retrying) if is_copying && awaits_snapshot => {
                     !self.waits && since.1.elapsed() > FIRST_SNAPSHOT_WAIT
                 }
                 Some(_) => true,
