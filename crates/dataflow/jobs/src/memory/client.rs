@@ -293,12 +293,8 @@ impl JobLog for MemoryClient {
         // A view computes its next step meanwhile.
         pass().await;
         let records = Vec::from_iter(records);
-        let is_refused = |contents: &Contents| {
-            records
-                .iter()
-                .any(|it| contents.refusing.contains(it.topic))
-        };
-        while is_refused(&self.log.contents()) {
+        let is_refused = |it: &NewRecord<'_>| self.log.contents().refusing.contains(it.topic);
+        while records.iter().any(is_refused) {
             self.log.wait(IDLE_WAIT, false).await;
         }
         let failure = LogError::Planned {

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use futures::FutureExt;
 use mainstem_protocol::Uuid;
-use mainstem_protocol::batch::{BatchBuilder, BatchOptions, Codec, patch_base_offset};
+use mainstem_protocol::batch::{BatchBuilder, BatchOptions, patch_base_offset};
+use mainstem_protocol::compress::Codec;
 
 use super::*;
 use crate::head::Oldest;

@@ -167,12 +167,11 @@ pub(crate) fn plan(
         };
         let kept = (readers != Readers::Rebuilt && !steps.iter().any(starts_over))
             .then(|| continued((other, old), (before, &after), readers));
+        let (job, catalogs) = ((other, old), (before, &after));
         let (mut new, query) = match (statements.get(other), kept.flatten()) {
-            (Some(&(statement, text)), _) => {
-                define((statement.clone(), text), (other, old), (before, &after))?
-            }
+            (Some(&(statement, text)), _) => define((statement.clone(), text), job, catalogs)?,
             (None, Some(new)) => (new, None),
-            (None, None) => again((other, old), (before, &after)).map_err(blocked)?,
+            (None, None) => again(job, catalogs).map_err(blocked)?,
         };
         if old.is_held && new.is_on_flink() {
             let message =
@@ -189,12 +188,8 @@ pub(crate) fn plan(
             ObjectKind::Sink => emptied(&mut new, (before, &after), &steps).map_err(blocked)?,
             _ => None,
         };
-        // Its connection isn't new.
         if new.statement == old.statement {
-            new.sealed.clone_from(&old.sealed);
-            if let Some((new, old)) = new.sink_mut().zip(old.sink()) {
-                new.verifies_tls = old.verifies_tls;
-            }
+            keep_connection(&mut new, old);
         }
         if old.kind() == ObjectKind::Sink && readers != Readers::Extended {
             let late = late_columns(old, (before, &after), &steps);
@@ -215,6 +210,13 @@ pub(crate) fn plan(
         });
     }
     Ok((steps, after))
+}
+
+fn keep_connection(new: &mut Definition, old: &Definition) {
+    new.sealed.clone_from(&old.sealed);
+    if let Some((new, old)) = new.sink_mut().zip(old.sink()) {
+        new.verifies_tls = old.verifies_tls;
+    }
 }
 
 fn define(
