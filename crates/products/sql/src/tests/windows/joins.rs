@@ -246,7 +246,7 @@ fn joins_that_cant_run_are_refused_with_a_remedy() {
         ),
         (
             "a JOIN t FOR SYSTEM_TIME AS OF a.ts ON a.k = t.k",
-            "looks up the current row",
+            "for the current row, write AS OF PROCTIME()",
         ),
     ];
     for (from, remedy) in cases {
