@@ -268,10 +268,12 @@ fn a_topic_without_enough_replicas_stops_only_its_dependents() {
             let credits = sql(&nodes[0], &[], "SELECT sum(n) FROM credits").out;
             credits.trim().parse().is_ok_and(|it: u64| it >= goal)
         });
-        await_jobs(
-            &nodes[0],
-            "total: it waits for the view that writes topic debits",
-        );
+        // The view between the two can be retrying too, if the cluster reports no offsets for its inputs.
+        until("the cause in the row of a dependent", || {
+            let jobs = sql(&nodes[0], &[], "SHOW JOBS").out;
+            let mut rows = jobs.lines();
+            rows.any(|it| it.starts_with("total") && it.contains("debits is retrying"))
+        });
         nodes.insert(at, cluster.start(at));
         bank.follow(&nodes[0], 10, true).await;
         check_totals(&nodes[0]);

@@ -31,19 +31,19 @@ fn described(columns: &Schema) -> StatementResult {
     StatementResult::Listing(&["column", "type", "note"], rows.collect())
 }
 
-/// `lossy` are the jobs that lack rows, each with the cause.
-fn job_row(job: JobListing, catalog: &Catalog, lossy: &[(String, &str)]) -> Vec<Value> {
+/// `troubled` are the jobs that lack rows, each with the cause.
+fn job_row(job: JobListing, catalog: &Catalog, troubled: &[(String, &str)]) -> Vec<Value> {
     let kind = match catalog.check_readable(&job.name) {
         Ok(()) => job.kind.to_string().to_lowercase(),
         Err(_) => "unknown".to_owned(),
     };
     let causes = catalog.get(&job.name).into_iter();
     let causes = causes.flat_map(|it| catalog.inconsistencies(&it.reads, it.scope()));
-    let origins = catalog.origins(lossy.first().map(|_| job.name.clone()));
-    let losses = lossy
+    let origins = catalog.origins(troubled.first().map(|_| job.name.clone()));
+    let troubles = troubled
         .iter()
         .filter(|it| it.0 != job.name && origins.contains(&it.0));
-    let causes = causes.chain(losses.map(|(name, cause)| format!("{name} {cause}")));
+    let causes = causes.chain(troubles.map(|(name, cause)| format!("{name} {cause}")));
     let report = job.report.unwrap_or_default();
     let delay = Duration::from_millis(report.delay_ms).as_secs_f64();
     let cpu = Duration::from_millis(report.cpu_ms).as_secs_f64();
@@ -219,13 +219,15 @@ impl Session {
                 report.problem = report.problem.take().or(loss);
             }
         }
-        let lossy = Vec::from_iter(listings.iter().filter_map(|job| {
+        let troubled = Vec::from_iter(listings.iter().filter_map(|job| {
             let report = job.report.as_ref()?;
             let loss = report.loss().map(|_| "has missed records");
-            Some((
-                job.name.clone(),
-                loss.or(report.failure().map(|_| "has failed"))?,
-            ))
+            let stop = match report.state {
+                JobState::Failed => Some("has failed"),
+                JobState::Retrying => Some("is retrying"),
+                _ => None,
+            };
+            Some((job.name.clone(), loss.or(stop)?))
         }));
         listings.extend(self.next_versions(&catalog).await?);
         listings.extend(Box::pin(self.connector_listings(&catalog)).await?);
@@ -242,7 +244,7 @@ impl Session {
             columns,
             listings
                 .into_iter()
-                .map(|job| job_row(job, &catalog, &lossy))
+                .map(|job| job_row(job, &catalog, &troubled))
                 .collect(),
         ))
     }
