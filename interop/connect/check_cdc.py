@@ -182,7 +182,10 @@ def locked_table():
     capture = Capture("locked", {"database.port": slow_link()}, setup)
     capture.wait("the first rows", capture.offset)
     capture.sql("SET lock_timeout = '2min'; ALTER TABLE t ALTER v TYPE varchar(4000); DELETE FROM t WHERE id = 1")
-    capture.expect("ALTER TABLE waits for the snapshot, without a deadlock", "r" * 3600 + "d")
+    events = wait("the rest of the copy", lambda: len(found := capture.events()) > 3600 and found)
+    copied = [event["after"]["id"] for event in events if event["op"] == "r"]
+    check("the snapshot gives way to ALTER TABLE, and copies each row once", copied, list(range(1, 3601)))
+    check("the delete arrives too", [event["before"]["id"] for event in events if event["op"] != "r"], [1])
 
 
 def new_timeline():
