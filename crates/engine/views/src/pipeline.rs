@@ -15,7 +15,7 @@ use mainstem_syntax::error::SqlError;
 
 use crate::decode::RowDecoder;
 use crate::stage::{
-    Aggregate, Changes, Decoded, Failed, Flow, Place, Relation, Released, RowStore, Stage,
+    Aggregate, Changes, Decoded, Failed, Flow, Place, Relation, ReleasedEvent, RowStore, Stage,
     StepError, StepInput, Tickets, Time, unfinished,
 };
 
@@ -61,7 +61,7 @@ pub struct Stepped {
     pub late: Vec<Place>,
     pub unmatched: usize,
     /// The records of earlier steps that tickets and places can lead to.
-    pub(crate) released: Vec<Released>,
+    pub(crate) released: Vec<ReleasedEvent>,
     /// More has closed than fits into this step.
     pub(crate) is_unfinished: bool,
     pub warnings: Vec<String>,
@@ -318,7 +318,8 @@ impl StagePipeline {
             return Ok(failed);
         };
         let source = self.sources.get(relation);
-        if relation == Released::SOURCE || source.is_some_and(|source| source.store.is_none()) {
+        if relation == ReleasedEvent::SOURCE || source.is_some_and(|source| source.store.is_none())
+        {
             return Ok(failed);
         }
         let Some(changes) = &flow.relations[relation].changes else {

@@ -52,7 +52,7 @@ pub use expiry::Ttl;
 pub use interval::{IntervalJoin, JoinInput, JoinSide, UnmatchedSideRows};
 pub(crate) use keyed::spread::unfinished;
 pub use keyed::{KeyedInput, KeyedStage, RepresentativeRow};
-pub use lookup::{Lookup, Released, SourceLogs, Streamed, Waiting};
+pub use lookup::{Lookup, ReleasedEvent, SourceLogs, Streamed, WaitingEvents};
 pub use moving::{FrameOrder, Moving, MovingInput, Reach};
 pub use retained::{RetainedJoin, RetainedSide, UnmatchedRows};
 pub use row_keys::RowKeys;
@@ -168,7 +168,7 @@ pub struct StepInput<'a> {
 pub struct Flow<'a> {
     pub state: &'a mut JobState,
     pub(crate) input: StepInput<'a>,
-    pub(crate) released: Vec<Released>,
+    pub(crate) released: Vec<ReleasedEvent>,
     /// Those that may run plans.
     pub(crate) threads: Threads,
     /// The topics, then the results of the stages so far.
@@ -237,7 +237,7 @@ impl Flow<'_> {
     /// The record of a row. `None` for the rows of a stage.
     pub(crate) fn record(&self, source: usize, row: usize) -> Option<BorrowedRecord<'_>> {
         match source {
-            Released::SOURCE => Some(self.released.get(row)?.record.borrowed()),
+            ReleasedEvent::SOURCE => Some(self.released.get(row)?.record.borrowed()),
             _ => self
                 .input
                 .records

@@ -9,20 +9,20 @@ use mainstem_jobs::Output;
 use mainstem_plugin::BadRecord;
 use mainstem_syntax::casts::Casts;
 
-use crate::stage::{Failed, Place, Released, StepInput};
+use crate::stage::{Failed, Place, ReleasedEvent, StepInput};
 
 /// Numbers the records of a step. The released ones come first, because they are older.
 #[derive(Clone, Copy)]
 pub(super) struct Origins<'a> {
     pub(super) input: StepInput<'a>,
-    pub(super) released: &'a [Released],
+    pub(super) released: &'a [ReleasedEvent],
 }
 
 impl<'a> Origins<'a> {
     /// The number of a row's record.
     pub(super) fn number(self, source: usize, row: usize) -> Option<usize> {
         match source {
-            Released::SOURCE => Some(row),
+            ReleasedEvent::SOURCE => Some(row),
             _ => Some(self.released.len() + self.input.origins.get(source)?.get(row)?),
         }
     }

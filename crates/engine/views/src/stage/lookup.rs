@@ -17,9 +17,9 @@ use mainstem_syntax::planner_error::explain;
 use super::keyed::KeyedInput;
 use super::run::{Runner, size};
 use super::{Changes, Failed, Flow, Place, StepError, Touched};
-pub use released::Released;
+pub use released::ReleasedEvent;
 use waiting::ReleasedRows;
-pub use waiting::{SourceLogs, Waiting};
+pub use waiting::{SourceLogs, WaitingEvents};
 
 /// The leaf that gets the rows of the source.
 pub struct Streamed {
@@ -36,7 +36,7 @@ pub struct Lookup {
     /// The other leaves.
     tables: Vec<KeyedInput>,
     runner: Runner,
-    waiting: Option<Waiting>,
+    waiting: Option<WaitingEvents>,
 }
 
 impl Lookup {
@@ -44,7 +44,7 @@ impl Lookup {
         source: Streamed,
         tables: Vec<KeyedInput>,
         runner: Runner,
-        waiting: Option<Waiting>,
+        waiting: Option<WaitingEvents>,
     ) -> Self {
         Self {
             source,
@@ -121,7 +121,7 @@ impl Lookup {
         for (row, cause) in joined.failed {
             let place = match places[row] {
                 Some(row) => Place::Row {
-                    relation: Released::SOURCE,
+                    relation: ReleasedEvent::SOURCE,
                     row,
                 },
                 None => Place::Key(Cells::new(&rows.slice(row, 1))?.json(0)?),
@@ -151,7 +151,7 @@ struct Joined {
     failed: Vec<(usize, String)>,
     /// The number of rows whose key some table lacks.
     unmatched: usize,
-    /// The rows whose key the table of [`Waiting::table`] lacks.
+    /// The rows whose key the table of [`WaitingEvents::table`] lacks.
     absent: BTreeSet<usize>,
 }
 

@@ -12,7 +12,7 @@ use datafusion::arrow::datatypes::{Int64Type, SchemaRef};
 use datafusion::arrow::error::ArrowError;
 use mainstem_jobs::Clock;
 
-use super::{Flow, Place, Released};
+use super::{Flow, Place, ReleasedEvent};
 
 /// The low bits of a ticket have the row, and the others have the source.
 const ROW_BITS: u32 = 32;
@@ -38,7 +38,7 @@ impl Tickets {
 
     /// The tickets for these indexes in [`Flow::released`].
     pub(super) fn of_released(places: &[Option<usize>]) -> ArrayRef {
-        let ticket = |at: usize| ((Released::SOURCE << ROW_BITS) + at) as i64;
+        let ticket = |at: usize| ((ReleasedEvent::SOURCE << ROW_BITS) + at) as i64;
         Arc::new(Int64Array::from_iter(
             places.iter().map(|at| at.map(ticket)),
         ))
@@ -68,7 +68,7 @@ impl Tickets {
     /// The watermark when a row arrived, less the view's lateness. A row without a ticket is the result of an earlier stage, and is never late.
     pub fn watermark(&self, row: usize, flow: &Flow<'_>) -> i64 {
         let origin = self.origin(row);
-        if let Some((Released::SOURCE, _)) = origin {
+        if let Some((ReleasedEvent::SOURCE, _)) = origin {
             return flow.time.watermark_before;
         }
         let found =
@@ -81,7 +81,7 @@ impl Tickets {
     /// The event time of the record that a row comes from.
     pub fn event_time(&self, row: usize, flow: &Flow<'_>) -> i64 {
         let found = self.origin(row).and_then(|(source, row)| match source {
-            Released::SOURCE => Some(&flow.released.get(row)?.event_time),
+            ReleasedEvent::SOURCE => Some(&flow.released.get(row)?.event_time),
             _ => flow.event_times.get(source)?.as_ref()?.values().get(row),
         });
         found.copied().unwrap_or(flow.time.watermark)

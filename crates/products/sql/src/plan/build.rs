@@ -10,7 +10,7 @@ use mainstem_syntax::error::SqlError;
 use mainstem_views::pipeline::{QueryInput, StagePipeline};
 use mainstem_views::stage::{
     Aggregate, Comparison, Dedupe, KeyedInput, KeyedStage, Lookup, RepresentativeRow, RowKeys,
-    RowStore, Runner, Settling, Stage, Streamed, Threshold, Unkeyed, Waiting,
+    RowStore, Runner, Settling, Stage, Streamed, Threshold, Unkeyed, WaitingEvents,
 };
 
 use super::check::may_fail;
@@ -345,14 +345,14 @@ impl Builder<'_> {
     }
 
     /// `None` if the events of this join don't wait.
-    fn waiting(&mut self, fragment: &Fragment, source: &Streamed) -> Option<Waiting> {
+    fn waiting(&mut self, fragment: &Fragment, source: &Streamed) -> Option<WaitingEvents> {
         let leaf = fragment.inputs.iter().position(|it| it.awaited.is_some())?;
         let all = &self.relations[source.relation].schema;
         let fields = Vec::from_iter(source.columns.iter().map(|at| all.field(*at).clone()));
         let types = Vec::from_iter(fields.iter().map(|it| it.data_type().to_string()));
         let store = self.reserve(format!("waiting by {:?}: {}", source.key, types.join(", ")));
         self.reserve("marks and arrived keys".to_owned());
-        Some(Waiting {
+        Some(WaitingEvents {
             store,
             table: leaf - usize::from(source.leaf < leaf),
             ticket: fields.iter().position(|it| it.name() == TICKET),

@@ -8,13 +8,13 @@ use mainstem_rows::codec::{self, Corrupt};
 use crate::stage::total::{read_bytes, write_bytes};
 
 /// A record of an earlier step, whose row a join releases in this one.
-pub struct Released {
+pub struct ReleasedEvent {
     pub record: Record,
     /// In microseconds.
     pub(crate) event_time: i64,
 }
 
-impl Released {
+impl ReleasedEvent {
     /// Tickets and places have this number in place of a source.
     pub(crate) const SOURCE: usize = 1 << 30;
 

@@ -16,7 +16,7 @@ use mainstem_jobs::{JobState, TopicPartition};
 use mainstem_protocol::Str;
 use mainstem_rows::codec::{self, ColumnReader, Corrupt, RowWriter};
 
-use super::released::{Released, read_present};
+use super::released::{ReleasedEvent, read_present};
 use crate::limits::{CLOSED_MAX, RELEASED_MAX, WAITING_MARK_MS};
 use crate::stage::store::{PREFIX, prefix};
 use crate::stage::timers::Quota;
@@ -45,7 +45,7 @@ pub(super) struct ReleasedRows {
     pub(super) places: Vec<Option<usize>>,
 }
 
-pub struct Waiting {
+pub struct WaitingEvents {
     /// The first of four stores.
     pub store: u16,
     /// The table that the events wait for, among those of the join.
@@ -57,7 +57,7 @@ pub struct Waiting {
     pub joins_nulls: bool,
 }
 
-impl Waiting {
+impl WaitingEvents {
     fn entry(&self, store: Store, key: &[u8], number: Option<i64>) -> Vec<u8> {
         let mut entry = [&prefix(self.store + store as u16)[..], key].concat();
         if let Some(number) = number {
@@ -116,7 +116,7 @@ impl Waiting {
             let (mut key, mut value) = (Vec::new(), Vec::new());
             keys.write(row, &mut key);
             let (source, at) = tickets.origin(row).unwrap_or((relation, row));
-            Released::write(
+            ReleasedEvent::write(
                 flow.record(source, at),
                 tickets.event_time(row, flow),
                 &mut value,
@@ -195,7 +195,7 @@ impl Waiting {
             .map(|it| ColumnReader::new(it.data_type()));
         let (mut readers, mut places) = (readers.collect::<Result<Vec<_>, _>>()?, Vec::new());
         for (_, event) in events {
-            let (released, mut rest) = Released::read(event)?;
+            let (released, mut rest) = ReleasedEvent::read(event)?;
             places.push(released.is_some().then_some(flow.released.len()));
             flow.released.extend(released);
             for reader in &mut readers {
