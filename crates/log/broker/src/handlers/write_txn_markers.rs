@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::groups::coordinators::OFFSETS_TOPIC;
 use crate::handlers::context::{RequestContext, Staged};
-use crate::replica::partition::Marker;
+use crate::replica::partition::{DECIDED_PREFIX, Marker};
 
 /// Memory for one entry of the response, and for the wait until its marker is committed.
 const ENTRY_BYTES: usize = 128;
@@ -75,6 +75,8 @@ fn append(
         coordinator_epoch: entry.coordinator_epoch,
         is_commit: entry.transaction_result,
         transaction_version: entry.transaction_version,
+        decided_ms: (entry.topics.first())
+            .and_then(|it| it.name.strip_prefix(DECIDED_PREFIX)?.parse().ok()),
     };
     if topic == OFFSETS_TOPIC {
         return Ok(Box::pin(cx.node.groups.write_marker(index, &marker)));

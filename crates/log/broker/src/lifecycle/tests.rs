@@ -128,6 +128,7 @@ fn nobody_waits_for_room_in_a_full_mailbox() {
         coordinator_epoch: 0,
         is_commit: true,
         transaction_version: 2,
+        decided_ms: None,
     };
     // The transaction coordinator tries again later.
     let refused = Some(Err(ErrorCode::NotLeaderOrFollower));

@@ -36,7 +36,7 @@ pub(crate) use produced::RejectedRecords;
 pub(crate) use reads::{FetchedBatches, ForDisk, Isolation, written_ms};
 pub(crate) use roles::Followed;
 pub(crate) use tier::Tier;
-pub(crate) use transactions::{Conditions, Marker};
+pub(crate) use transactions::{Conditions, DECIDED_PREFIX, Marker};
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicI32, AtomicU8, AtomicU64, Ordering};

@@ -238,6 +238,8 @@ pub enum TransactionJob {
         producer: ProducerIdentity,
         coordinator_epoch: i32,
         outcome: TransactionOutcome,
+        /// The time of the `Prepare` record. All markers have it as their timestamp, also those of a later coordinator.
+        decided_ms: i64,
         /// How the partitions check the epoch.
         version: TransactionVersion,
         partitions: Vec<TopicPartition>,

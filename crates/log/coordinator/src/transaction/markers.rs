@@ -102,6 +102,7 @@ fn write_markers(
         producer: prepared.producer,
         coordinator_epoch: turn.soft.coordinator_epoch,
         outcome,
+        decided_ms: prepared.changed_ms,
         version: prepared.client_version,
         partitions: partitions.iter().cloned().collect(),
         attempt,

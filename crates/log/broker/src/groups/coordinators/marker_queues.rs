@@ -18,7 +18,7 @@ use tokio::sync::{Semaphore, oneshot};
 
 use crate::deployment::Deployment;
 use crate::limits::{MARKER_REQUEST_PARTITIONS, MARKER_REQUESTS_MAX, MARKER_WAIT};
-use crate::replica::partition::Marker;
+use crate::replica::partition::{DECIDED_PREFIX, Marker};
 use crate::runtime::tasks::erased;
 
 /// The first version with the transaction version (KIP-1228).
@@ -136,11 +136,15 @@ fn writable(entry: &Entry) -> WritableTxnMarker {
         partition_indexes: partitions.iter().map(|(_, index)| *index).collect(),
     });
     let marker = &entry.marker;
+    let decided = marker.decided_ms.map(|time| WritableTxnMarkerTopic {
+        name: format!("{DECIDED_PREFIX}{time}").into(),
+        partition_indexes: Vec::new(),
+    });
     WritableTxnMarker {
         producer_id: marker.producer_id,
         producer_epoch: marker.producer_epoch,
         transaction_result: marker.is_commit,
-        topics: topics.collect(),
+        topics: decided.into_iter().chain(topics).collect(),
         coordinator_epoch: marker.coordinator_epoch,
         transaction_version: marker.transaction_version,
     }
@@ -185,6 +189,7 @@ mod tests {
                     coordinator_epoch: 0,
                     is_commit: true,
                     transaction_version: 2,
+                    decided_ms: None,
                 },
                 partitions: vec![(Str::from_static("t"), 0); count],
                 reply,

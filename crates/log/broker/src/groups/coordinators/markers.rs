@@ -89,6 +89,7 @@ impl MarkerWriter {
             producer,
             coordinator_epoch,
             outcome,
+            decided_ms,
             version,
             partitions,
             attempt,
@@ -99,6 +100,7 @@ impl MarkerWriter {
             coordinator_epoch,
             is_commit: outcome == TransactionOutcome::Commit,
             transaction_version: version.level(),
+            decided_ms: Some(decided_ms),
         };
         let _listed = marker
             .is_commit

@@ -36,7 +36,14 @@ pub(crate) struct Marker {
     pub(crate) is_commit: bool,
     /// Decides which producer epochs are valid. With version 2, the marker has a higher epoch than the transaction's batches.
     pub(crate) transaction_version: i8,
+    /// The marker's timestamp. It is the same in all partitions, so readers can match the parts of a transaction (ADR 88).
+    /// `None` if the sender doesn't state it.
+    pub(crate) decided_ms: Option<i64>,
 }
+
+/// WriteTxnMarkers has no field for [`Marker::decided_ms`], so it follows this prefix in the name of a topic without partitions. No real topic
+/// has such a name, and a node that doesn't expect the entry writes nothing for it.
+pub(crate) const DECIDED_PREFIX: &str = "@";
 
 impl Leadership {
     /// Appends a marker. The transaction has ended once everything below the returned offset is committed: see [`Self::committed`].
@@ -53,7 +60,8 @@ impl Leadership {
         };
         let now_ms = now_ms();
         let producer = (marker.producer_id, marker.producer_epoch);
-        let batch = transaction_marker(producer, kind, marker.coordinator_epoch, now_ms)
+        let timestamp = marker.decided_ms.unwrap_or(now_ms);
+        let batch = transaction_marker(producer, kind, marker.coordinator_epoch, timestamp)
             .map_err(|error| InvalidBatch::from(BatchRejection::from(error)))?;
         let batch = validate_internal(batch, marker.transaction_version)?;
         let (appended, _) = self.append(&batch, now_ms)?;

@@ -308,6 +308,7 @@ impl Machine {
             version,
             partitions,
             attempt,
+            ..
         } = job;
         assert_eq!(coordinator_epoch, COORDINATOR_EPOCH);
         let shown = format!(

@@ -290,6 +290,7 @@ fn gaps_markers_transactions_and_repeated_sequences_are_copied_byte_for_byte() {
         coordinator_epoch: 0,
         is_commit: false,
         transaction_version: 0,
+        decided_ms: None,
     };
     one.leads().append_marker(&marker).expect("appended");
     produce(&one, 9, 0, 0, true);

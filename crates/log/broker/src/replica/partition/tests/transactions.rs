@@ -48,6 +48,7 @@ fn abort(partition: &Leadership) -> i64 {
         coordinator_epoch: 0,
         is_commit: false,
         transaction_version: 1,
+        decided_ms: None,
     };
     partition.append_marker(&marker).expect("appended")
 }
