@@ -146,6 +146,7 @@ pub struct Consumer {
     epochs: BTreeMap<Place, i32>,
     boundaries: BTreeMap<Place, Boundary>,
     gaps: BTreeMap<Place, i64>,
+    transactional_ends: BTreeMap<Place, i64>,
     ready: VecDeque<Ready>,
 }
 
@@ -179,6 +180,7 @@ impl Consumer {
             epochs: BTreeMap::new(),
             boundaries: BTreeMap::new(),
             gaps: BTreeMap::new(),
+            transactional_ends: BTreeMap::new(),
             ready: VecDeque::new(),
         }
     }
@@ -252,6 +254,7 @@ impl Consumer {
         self.positions.remove(&place);
         self.epochs.remove(&place);
         self.boundaries.remove(&place);
+        self.transactional_ends.remove(&place);
     }
 
     /// Drops what is decoded of a partition.
@@ -266,6 +269,7 @@ impl Consumer {
         self.positions.clear();
         self.epochs.clear();
         self.boundaries.clear();
+        self.transactional_ends.clear();
     }
 
     /// Hands out nothing of a partition until it is resumed. What was fetched is kept.
@@ -302,6 +306,11 @@ impl Consumer {
     /// The offset after the last batch of each partition in or before which offsets were missing. Compaction leaves such gaps.
     pub fn gaps(&self) -> &BTreeMap<(Str, i32), i64> {
         &self.gaps
+    }
+
+    /// The offset after the last batch or marker of a transaction, for each partition in which `poll` has passed one.
+    pub fn transactional_ends(&self) -> &BTreeMap<(Str, i32), i64> {
+        &self.transactional_ends
     }
 
     /// How far `poll` has returned whole transactions of a partition, since the last `seek`. Later records may belong to a transaction
@@ -397,6 +406,7 @@ impl Consumer {
         let (mut records, mut bytes) =
             (PackedRecords::with_capacity(chunk.place.clone(), count), 0);
         let (mut boundary, mut epoch) = (self.boundaries.get_mut(&chunk.place), -1);
+        let mut transactional_end = None;
         let fault = loop {
             if bytes >= POLL_BYTES {
                 break None;
@@ -410,6 +420,9 @@ impl Consumer {
                     {
                         self.gaps.insert(chunk.place.clone(), header.next_offset());
                     }
+                    if header.attributes.is_transactional() {
+                        transactional_end = Some(header.next_offset());
+                    }
                     if let Some(boundary) = &mut boundary {
                         boundary.pass(&header, records.memory > memory);
                     }
@@ -419,6 +432,7 @@ impl Consumer {
                 Err(cause) => break Some(cause),
             }
         };
+        (self.transactional_ends).extend(transactional_end.map(|end| (chunk.place.clone(), end)));
         self.ready.push_back(Ready {
             records,
             taken: 0,

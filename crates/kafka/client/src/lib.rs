@@ -16,6 +16,7 @@ mod admin;
 mod cluster;
 mod connection;
 mod consumer;
+pub mod cut;
 mod error;
 mod group;
 pub mod limits;

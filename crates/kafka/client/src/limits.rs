@@ -79,6 +79,10 @@ pub const TABLE_UNFINISHED_BYTES: usize = 64 * 1024 * 1024;
 pub const PEEK_BYTES: usize = 4 << 10;
 /// Groups whose offsets one request asks for.
 pub const GROUPS_PER_REQUEST: usize = 100;
+/// The size of a fetch that looks for the transactions after a last stable offset.
+pub(crate) const TAIL_FETCH_BYTES: usize = 1 << 20;
+/// The first and the longest pause while a cut waits for markers.
+pub(crate) const CUT_PAUSES: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(50)];
 /// Fetches for the lag of one partition.
 pub const PEEK_FETCHES_MAX: usize = 16;
 /// How long one of them waits for a download from a tier.

@@ -152,7 +152,7 @@ impl Cluster {
         offset
     }
 
-    async fn peek(
+    pub(crate) async fn peek(
         &self,
         (topic, partition): &Place,
         offset: i64,
