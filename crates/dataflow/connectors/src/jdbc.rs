@@ -232,6 +232,10 @@ impl Sink for JdbcSink {
         true
     }
 
+    fn upserts(&self) -> bool {
+        self.mapper.settings.action != Action::Insert
+    }
+
     fn write_part(&mut self) -> Pending<'_, Commit> {
         Box::pin(self.flush(None))
     }

@@ -53,6 +53,11 @@ pub trait Body: Send {
         false
     }
 
+    /// True if its result depends on the order of a stream's records. Other bodies get a committed transaction before an earlier one that is open.
+    fn needs_order(&self) -> bool {
+        !self.timing().topics.is_empty()
+    }
+
     /// Before each step, the runtime adds the partitions that this output lacks.
     fn same_partitions(&self) -> Option<SamePartitions> {
         None
@@ -68,7 +73,7 @@ pub trait Body: Send {
         records.len()
     }
 
-    /// Processes the records of one transaction. Records of a partition are in the order of their offsets.
+    /// Processes the records of one transaction. Records of a partition are in the order of their offsets. But see [`Self::needs_order`].
     fn step(
         &mut self,
         records: &RecordList,

@@ -116,6 +116,8 @@ pub const ANNOUNCEMENT_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 pub const POINT_WAIT: Duration = Duration::from_secs(1);
 /// How long a reader waits for a point that fits all of its topics. After that, it reports whom it waits for, or reads on if that writer is gone.
 pub const COMMON_POINT_WAIT: Duration = Duration::from_secs(30);
+/// How long the views of a group wait for a transaction in a topic that they may not read. After that, only its readers wait.
+pub const TRANSACTION_WAIT: Duration = Duration::from_millis(250);
 /// How long it tries to reach a point whose records the log may have lost.
 pub const LOST_POINT_WAIT: Duration = Duration::from_secs(300);
 /// A view that waits this long for its group measures its lag itself, and looks for a topic that refuses the commit. It repeats that.

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use mainstem_client::cut::{TransactionCut, UncutTopics};
 use mainstem_client::{Epochs, NewRecord, NewTopic, Record, RecordList, Recovery};
 use mainstem_protocol::Str;
 use tokio::sync::watch;
@@ -98,6 +99,12 @@ pub trait JobLog {
         &mut self,
         places: &[TopicPartition],
     ) -> impl Future<Output = Result<PartitionOffsets, LogError>>;
+
+    /// A cut of these partitions that splits no transaction, and includes their last stable offsets. A topic that has further partitions has none.
+    fn cut(
+        &mut self,
+        places: &[TopicPartition],
+    ) -> impl Future<Output = Result<Result<TransactionCut, UncutTopics>, LogError>>;
 
     /// Those of the topics whose metadata shows that they take no records now. It needs no claim.
     fn unwritable(&mut self, _topics: &[Str]) -> impl Future<Output = Result<Vec<Str>, LogError>> {
@@ -200,6 +207,9 @@ pub trait JobLog {
 
     /// See [`mainstem_client::Consumer::gaps`].
     fn gaps(&self) -> &PartitionOffsets;
+
+    /// See [`mainstem_client::Consumer::transactional_ends`].
+    fn transactional_ends(&self) -> &PartitionOffsets;
 
     /// Waits until the job's quota allows the next commit.
     fn wait_for_quota(&mut self) -> impl Future<Output = ()>;

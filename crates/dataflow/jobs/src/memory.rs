@@ -7,12 +7,14 @@ mod alarm;
 mod client;
 mod faults;
 mod partition;
+mod producers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
+use mainstem_client::cut::MarkerKind;
 use mainstem_client::{NewRecord, Record};
 use mainstem_protocol::Str;
 use mainstem_protocol::hash::partition_of_key;
@@ -44,6 +46,8 @@ struct Marker {
     first: i64,
     /// By [`Contents::elapsed`].
     due: i64,
+    /// The producer id and the outcome, for a [producer](producers) that publishes no commit points.
+    producer: Option<(i64, Option<MarkerKind>)>,
 }
 
 #[derive(Debug)]
@@ -223,6 +227,9 @@ impl Contents {
         for marker in Vec::from_iter(self.markers.extract_if(.., |it| is_due(it))) {
             self.appended += 1;
             if let Some(partition) = self.partition(&marker.place) {
+                if let Some((producer, kind)) = marker.producer {
+                    partition.note_transactional(producer, kind);
+                }
                 partition.push(None);
             }
         }

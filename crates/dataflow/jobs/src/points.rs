@@ -15,6 +15,7 @@
 //! that point is published reads to the previous point, 7 and 4, even if the order's commit marker is already visible.
 
 mod gate;
+mod transactions;
 mod writer;
 
 pub use crate::log::points::{
@@ -22,4 +23,5 @@ pub use crate::log::points::{
 };
 pub use gate::Gate;
 pub(crate) use gate::waits_for_view;
+pub(crate) use transactions::reach_of;
 pub use writer::PointWriter;

@@ -122,6 +122,11 @@ pub trait JobSink<Cause = BadRecord> {
         false
     }
 
+    /// True if a record replaces the row with its key. Such a sink may get a record twice, and then gets the later ones of its partition again too.
+    fn upserts(&self) -> bool {
+        false
+    }
+
     /// Writes what was added in a transaction that stays open until the next [`Self::commit`]. A refusal, here or there, keeps the earlier parts.
     fn write_part(&mut self) -> impl Future<Output = Result<Vec<Refused<Cause>>, Self::Error>> {
         async { Ok(Vec::new()) }

@@ -96,6 +96,11 @@ pub trait Sink {
         false
     }
 
+    /// True if a record replaces the row with its key. If such a sink takes parts, it can get the records after an open transaction twice, in order.
+    fn upserts(&self) -> bool {
+        false
+    }
+
     /// Writes the buffered records in a transaction that stays open until the next `commit`. A refusal, here or there, keeps the earlier parts.
     fn write_part(&mut self) -> Pending<'_, Commit> {
         Box::pin(async { Ok(Commit::Stored) })

@@ -7,9 +7,9 @@
 mod blocks;
 mod bounds;
 mod cache;
+mod later;
 mod source;
 mod table;
-mod uncommitted;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,7 +37,8 @@ use crate::shared::QueryConnection;
 use crate::snapshot::{QuerySnapshot, TopicEnd};
 use crate::topics;
 pub use bounds::Bounds;
-pub use uncommitted::UncommittedWrites;
+use later::LaterRecords;
+pub use later::UncommittedWrites;
 
 /// What a plan needs of a source, table or view.
 #[derive(Clone, Debug)]
@@ -132,14 +133,10 @@ impl PartitionStream for Scan {
             if running.scan.schema.is_table() {
                 return table::read(&running, &task).await;
             }
-            let own = running.uncommitted();
-            if own.is_none_or(|it| !it.hides_topic) {
+            if running.uncommitted().is_none_or(|it| !it.hides_topic) {
                 source::read(&running).await?;
             }
-            match own {
-                Some(own) => own.send(&running).await,
-                None => Ok(()),
-            }
+            LaterRecords::new(&running).await?.send().await
         });
         stream.build()
     }

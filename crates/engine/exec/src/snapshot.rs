@@ -4,11 +4,13 @@
 
 mod ending;
 mod search;
+mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use mainstem_client::cut::{PartitionRanges, TransactionCut};
 use mainstem_client::{ClientError, Cluster, ClusterOptions, OffsetSpec, SharedConnections};
 use mainstem_jobs::limits::POINT_WAIT;
 use mainstem_jobs::points::{Accuracy, PointIndex, Points, TopicVersion};
@@ -56,6 +58,8 @@ pub struct QuerySnapshot {
 pub struct TopicEnd {
     topic: LogTopic,
     pub(crate) ends: PartitionOffsets,
+    /// See [`TransactionCut::beyond`].
+    pub(crate) beyond: PartitionRanges,
     /// Set if commit points have decided the ends.
     points: Option<watch::Receiver<PointIndex>>,
     /// When the first record after the ends was committed, at the earliest. `None` if that was before the query.
@@ -124,7 +128,8 @@ impl QuerySnapshot {
                 }
                 Err(doubt) => (PartitionOffsets::new(), Some(doubt)),
             };
-            let cut = |topic| TopicEnd::new(topic, &chosen, (&points, began));
+            let whole = transactions::cut(cluster, &search, (&chosen, &points)).await?;
+            let cut = |topic| TopicEnd::new(topic, (&chosen, &whole), (&points, began));
             return Ok(Self {
                 cuts: (search.topics().map(|it| (it.name.clone(), cut(it)))).collect(),
                 warning: doubt
@@ -148,14 +153,14 @@ impl QuerySnapshot {
 }
 
 impl TopicEnd {
-    /// A partition that `chosen` lacks ends where it did when the query `began`.
+    /// Commit points have `chosen` some ends, and `whole` has those of topics without points. Any other partition ends where it did when the query `began`.
     fn new(
         topic: &LogTopic,
-        chosen: &PartitionOffsets,
+        (chosen, whole): (&PartitionOffsets, &TransactionCut),
         (points, began): (&watch::Receiver<PointIndex>, Instant),
     ) -> Self {
         let end_of = |(place, end)| {
-            let end = chosen.get(&place).copied().unwrap_or(end);
+            let end = (chosen.get(&place).or(whole.ends.get(&place))).map_or(end, |it| *it);
             (place, end)
         };
         let ends = topic.ends().map(end_of).collect::<BTreeMap<_, _>>();
@@ -164,6 +169,9 @@ impl TopicEnd {
         Self {
             topic: topic.clone(),
             ends,
+            beyond: (whole.beyond.iter().filter(|it| it.0.0 == topic.name))
+                .map(|(place, it)| (place.clone(), it.clone()))
+                .collect(),
             points: has_point.then(|| points.clone()),
             newest_at: is_newest.then_some(began),
         }
@@ -171,6 +179,11 @@ impl TopicEnd {
 
     pub(crate) fn is_point(&self) -> bool {
         self.points.is_some()
+    }
+
+    /// True if the snapshot has records after the ends. No index has those.
+    pub fn has_beyond(&self) -> bool {
+        !self.beyond.is_empty()
     }
 
     /// For how long the topic may have had records after the ends.

@@ -391,6 +391,10 @@ impl Body for ViewBody {
         }
     }
 
+    fn needs_order(&self) -> bool {
+        self.pipeline.needs_order()
+    }
+
     fn fillers(&self) -> Vec<Relay> {
         self.fillers.clone()
     }

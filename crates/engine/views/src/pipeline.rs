@@ -15,8 +15,8 @@ use mainstem_syntax::error::SqlError;
 
 use crate::decode::RowDecoder;
 use crate::stage::{
-    Aggregate, Changes, Decoded, Failed, Flow, Place, Relation, ReleasedEvent, RowStore, Stage,
-    StepError, StepInput, Tickets, Time, unfinished,
+    Aggregate, AggregateCall, Changes, Decoded, Failed, Flow, Place, Relation, ReleasedEvent,
+    RowStore, Stage, StepError, StepInput, Tickets, Time, TotalFunction, unfinished,
 };
 
 /// The key of the state's entry that has the layout of all others.
@@ -95,6 +95,22 @@ impl StagePipeline {
         self.stages
             .iter()
             .any(|stage| matches!(stage, Stage::Lookup(it) if it.waits()))
+    }
+
+    /// True if the order of a source's records decides its rows, or which of them are late for a later view.
+    pub(crate) fn needs_order(&self) -> bool {
+        let picks = |call: &AggregateCall| matches!(call.function, TotalFunction::Pick { .. });
+        let depends = |stage: &Stage| match stage {
+            Stage::Aggregate(it) => it.calls.iter().any(picks),
+            Stage::Dedupe(_) => true,
+            _ => stage.uses_time(),
+        };
+        let has_times = self.sources.iter().any(|it| it.schema.watermark.is_some());
+        let aggregates = self
+            .stages
+            .iter()
+            .any(|it| matches!(it, Stage::Aggregate(_)));
+        self.stages.iter().any(depends) || (has_times && !aggregates)
     }
 
     /// True if a step has left work that must be done before the next record.

@@ -2,6 +2,7 @@
 
 mod bank;
 mod blockers;
+mod transactions;
 
 use std::time::{Duration, Instant};
 

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_client::Epochs;
+use mainstem_client::cut::PartitionRanges;
 use mainstem_problem::Problem;
 use mainstem_protocol::Str;
 use tokio::sync::Notify;
@@ -24,7 +25,7 @@ use crate::body::write_buffer::WriteBuffer;
 use crate::job::Job;
 use crate::limits::{OFFSETS_INTERVAL, OFFSETS_INTERVAL_EACH};
 use crate::log::{JobLog, LogError, LogTopic, PartitionOffsets, TopicPartition};
-use crate::points::waits_for_view;
+use crate::points::{reach_of, waits_for_view};
 use crate::status::{Gauges, JobStatus};
 use crate::task::inputs::Inputs;
 
@@ -62,6 +63,9 @@ struct Reading {
     epochs: Epochs,
     /// That of the present turn, or else of the last one.
     goal: PartitionOffsets,
+    /// The ends of that cut. The goal is after them where it has records `beyond`, and the positions return there after the turn.
+    ends: PartitionOffsets,
+    beyond: PartitionRanges,
     is_stalled: bool,
 }
 
@@ -99,6 +103,27 @@ impl Reading {
         self.goal
             .iter()
             .all(|(place, end)| self.all.get(place) >= Some(end))
+    }
+
+    /// The positions that the next turn continues at.
+    fn positions(&self) -> PartitionOffsets {
+        let mut positions = self.all.clone();
+        for (place, _) in self.beyond.iter().filter(|it| !it.1.is_empty()) {
+            if let Some(next) = positions.get_mut(place) {
+                *next = self.ends[place].min(*next);
+            }
+        }
+        positions
+    }
+
+    fn rewind(&mut self) {
+        if self.goal != self.ends {
+            self.all = self.positions();
+            for (place, next) in &mut self.assigned {
+                *next = self.all[place];
+            }
+            self.goal.clone_from(&self.ends);
+        }
     }
 
     fn advance(&mut self, place: &TopicPartition, next: i64, epoch: Option<i32>) {
@@ -231,7 +256,11 @@ impl<'a, L: JobLog> Member<'a, L> {
     }
 
     /// From now on, the job reads in turns.
-    pub(crate) async fn join(&mut self, inputs: &Inputs) -> Result<(), LogError> {
+    pub(crate) async fn join(
+        &mut self,
+        inputs: &Inputs,
+        needs_order: bool,
+    ) -> Result<(), LogError> {
         let job = &self.job.name;
         self.reading = Some(Reading {
             topics: inputs.topics().clone(),
@@ -240,6 +269,8 @@ impl<'a, L: JobLog> Member<'a, L> {
             paused: BTreeSet::new(),
             epochs: self.own.epochs(),
             goal: PartitionOffsets::new(),
+            ends: PartitionOffsets::new(),
+            beyond: PartitionRanges::new(),
             is_stalled: false,
         });
         self.own.assign(&BTreeMap::new(), &PartitionOffsets::new());
@@ -254,6 +285,8 @@ impl<'a, L: JobLog> Member<'a, L> {
             output: self.output.clone(),
             written: Vec::from_iter(own.into_iter().chain(self.output.clone())),
             positions: inputs.positions().clone(),
+            needs_order,
+            needs_cut: inputs.overlap.has_transactions(),
         };
         self.tell(|board| {
             if let Some(own_membership) = board.own_memberships.get_mut(job) {
@@ -336,7 +369,8 @@ impl<'a, L: JobLog> Member<'a, L> {
             stop = self.change(|board| board.schedule.turn(job).cloned())?;
         }
         if let (Some(stop), Some(reading)) = (stop, &mut self.reading) {
-            reading.goal = stop.goal;
+            reading.goal = reach_of(&stop.goal, &stop.beyond);
+            (reading.ends, reading.beyond) = (stop.goal, stop.beyond);
             self.turn = Some(Turn {
                 epoch: stop.epoch,
                 began_at: self.own.now(),
@@ -350,6 +384,12 @@ impl<'a, L: JobLog> Member<'a, L> {
 
     pub(crate) fn has_turn(&self) -> bool {
         self.turn.is_some()
+    }
+
+    /// The ends of the turn's cut, and its records after them.
+    pub(crate) fn cut_of_turn(&self) -> (&PartitionOffsets, &PartitionRanges) {
+        let reading = self.reading.as_ref().expect("it has joined");
+        (&reading.ends, &reading.beyond)
     }
 
     /// True if the goal has records that the job can read now.
@@ -395,16 +435,18 @@ impl<'a, L: JobLog> Member<'a, L> {
 
     /// Drops the turn, and closes the connection that it has read the log with.
     fn end_reading(&mut self) -> Option<Outcome> {
-        let (turn, reading) = (self.turn.take()?, self.reading.as_ref()?);
+        let (turn, reading) = (self.turn.take()?, self.reading.as_mut()?);
         if turn.reads_log {
             self.own.assign(&BTreeMap::new(), &PartitionOffsets::new());
         }
+        let is_exact = reading.is_at_goal();
+        reading.rewind();
         let positions = reading.all.clone();
         Some(match turn.least {
             Some(least) => Outcome::Void { positions, least },
             None => Outcome::Done {
                 positions,
-                is_exact: reading.is_at_goal(),
+                is_exact,
             },
         })
     }

@@ -11,11 +11,13 @@
 mod ending;
 mod membership;
 mod outputs;
+mod overlap;
 mod standstill;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mainstem_client::cut::PartitionRanges;
 use mainstem_protocol::Str;
 
 pub(super) use self::outputs::Outputs;
@@ -32,6 +34,10 @@ pub(crate) struct Joining {
     /// All topics that it may write.
     pub(super) written: Vec<Str>,
     pub(super) positions: PartitionOffsets,
+    /// See [`crate::Body::needs_order`].
+    pub(super) needs_order: bool,
+    /// True if its inputs had transactions, so that it may have stopped inside one.
+    pub(super) needs_cut: bool,
 }
 
 /// An epoch that a view must complete, and where its inputs end there.
@@ -39,6 +45,8 @@ pub(crate) struct Joining {
 pub(super) struct Stop {
     pub(super) epoch: u64,
     pub(super) goal: PartitionOffsets,
+    /// The records after the goal that belong to the epoch.
+    pub(super) beyond: PartitionRanges,
     /// The inputs whose views haven't computed the epoch yet.
     awaited: BTreeSet<Str>,
     accuracy: Accuracy,
@@ -98,6 +106,7 @@ struct Node {
     last: Option<u64>,
     /// True if it needs a turn even without new records.
     needs_turn: bool,
+    needs_order: bool,
     /// True if a commit doesn't wait for it.
     is_slow: bool,
     /// True if it has committed output since its last complete epoch.
@@ -123,6 +132,10 @@ pub(super) struct Schedule {
     epoch: u64,
     /// The ends of the group's inputs at the newest epoch, each with the epoch since which they hold.
     cut: BTreeMap<Str, (u64, Vec<i64>)>,
+    /// See [`overlap`].
+    beyond: PartitionRanges,
+    left_behind: BTreeSet<Str>,
+    needs_cut: bool,
     nodes: BTreeMap<Str, Node>,
     /// The job that writes each output, and the jobs that read each topic.
     writers: BTreeMap<Str, Str>,
@@ -247,6 +260,7 @@ impl Schedule {
         node.last.is_none()
             && !has_ended
             && node.inputs.iter().all(|topic| match self.source(topic) {
+                Source::Log if node.is_join() && self.left_behind.contains(topic) => false,
                 Source::Log => self.cut.get(topic).is_some_and(|(_, ends)| {
                     let ends = places(topic, ends.iter().copied());
                     ends.into_iter()
@@ -266,14 +280,14 @@ impl Schedule {
         let mut stop = Stop {
             epoch: self.epoch,
             goal: PartitionOffsets::new(),
+            beyond: PartitionRanges::new(),
             awaited: BTreeSet::new(),
             accuracy: Accuracy::Exact,
         };
         for topic in &node.inputs {
             let accuracy = match self.source(topic) {
                 Source::Log => {
-                    stop.goal
-                        .extend(places(topic, self.cut[topic].1.iter().copied()));
+                    self.add_input(&mut stop, node, topic);
                     continue;
                 }
                 Source::View(writer) => match self.nodes[writer].offered {

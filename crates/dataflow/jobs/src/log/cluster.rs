@@ -7,6 +7,7 @@ mod claimed;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use mainstem_client::cut::{CutFinder, TransactionCut, UncutTopics};
 use mainstem_client::{
     ClientError, Cluster, ClusterOptions, Consumer, ConsumerOptions, Epochs, Isolation, NewRecord,
     NewTopic, OffsetSpec, ProducerOptions, RecordList, Recovery, SharedConnections, TopicDetail,
@@ -194,6 +195,8 @@ impl ClusterLog {
             written: BTreeMap::new(),
             published: None,
             joined: BTreeMap::new(),
+            cuts: CutFinder::default(),
+            coordinators: None,
         });
         Ok(())
     }
@@ -514,6 +517,20 @@ impl JobLog for ClusterLog {
     fn positions(&self) -> &BTreeMap<TopicPartition, i64> {
         let claimed = self.claimed.as_ref();
         claimed.map_or(&self.nothing, |claimed| claimed.consumer.positions())
+    }
+
+    async fn cut(
+        &mut self,
+        places: &[TopicPartition],
+    ) -> Result<Result<TransactionCut, UncutTopics>, LogError> {
+        let stable = self.stable_ends(places).await?;
+        let claimed = self.claimed.as_mut().expect(CLAIMED);
+        claimed.cut(&self.own, &stable).await
+    }
+
+    fn transactional_ends(&self) -> &PartitionOffsets {
+        let claimed = self.claimed.as_ref();
+        claimed.map_or(&self.nothing, |it| it.consumer.transactional_ends())
     }
 
     fn gaps(&self) -> &PartitionOffsets {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use mainstem_client::cut::{CutFinder, TransactionCut, UncutTopics};
 use mainstem_client::{NewRecord, NewTopic, ReadError, Record, RecordList};
 use mainstem_protocol::Str;
 use mainstem_stdx::lock;
@@ -13,7 +14,7 @@ use super::alarm::pass;
 use super::faults::{Fate, Planner};
 use super::{Contents, Faults, Marker, MemoryLog};
 use crate::clock::ms;
-use crate::limits::{IDLE_WAIT, STARTS_MAX, TRANSACTION_TIME};
+use crate::limits::{IDLE_WAIT, STARTS_MAX, TRANSACTION_TIME, TRANSACTION_WAIT};
 use crate::log::{JobLog, LogError, LogTopic, PartitionOffsets, ReopenableLog, TopicPartition};
 use crate::points::{CommitPointEntry, PointIndex};
 
@@ -37,6 +38,8 @@ pub struct MemoryClient {
     ids: BTreeMap<Str, Str>,
     positions: BTreeMap<TopicPartition, i64>,
     gaps: PartitionOffsets,
+    transactional_ends: PartitionOffsets,
+    cuts: CutFinder,
     paused: BTreeSet<TopicPartition>,
 }
 
@@ -50,6 +53,8 @@ impl MemoryClient {
             ids: BTreeMap::new(),
             positions: BTreeMap::new(),
             gaps: PartitionOffsets::new(),
+            transactional_ends: PartitionOffsets::new(),
+            cuts: CutFinder::default(),
             paused: BTreeSet::new(),
         }
     }
@@ -114,6 +119,8 @@ impl MemoryClient {
         };
         let (records, after) = partition.read(*position..stable, max);
         let gap = partition.gap_in(*position..after);
+        let last = partition.transactional(*position..after).last();
+        (self.transactional_ends).extend(last.map(|it| (place.clone(), it.offsets.end)));
         *position = after;
         self.gaps.extend(gap.map(|gap| (place, gap)));
         Ok(Some(records))
@@ -173,7 +180,7 @@ impl JobLog for MemoryClient {
 
     async fn connect(&mut self) -> Result<(), LogError> {
         self.assign(&BTreeMap::new(), &PartitionOffsets::new());
-        self.claimed = None;
+        (self.claimed, self.cuts) = (None, CutFinder::default());
         Ok(())
     }
 
@@ -214,6 +221,32 @@ impl JobLog for MemoryClient {
             let end = |place: &TopicPartition| Some((place.clone(), contents.stable_end(place)?));
             Ok(places.iter().filter_map(end).collect())
         })
+    }
+
+    async fn cut(
+        &mut self,
+        places: &[TopicPartition],
+    ) -> Result<Result<TransactionCut, UncutTopics>, LogError> {
+        let stable = self.stable_ends(places).await?;
+        let Ok(cut) = self
+            .cuts
+            .find(&mut self.log, &stable, TRANSACTION_WAIT)
+            .await;
+        let mut contents = self.log.contents();
+        let nexts = places
+            .iter()
+            .map(|(topic, index)| (topic.clone(), index + 1));
+        let new = nexts.filter(|it| !stable.contains_key(it) && contents.partition(it).is_some());
+        let grown = BTreeSet::from_iter(new.map(|it| it.0));
+        Ok(if grown.is_empty() {
+            cut
+        } else {
+            Err(UncutTopics(grown))
+        })
+    }
+
+    fn transactional_ends(&self) -> &PartitionOffsets {
+        &self.transactional_ends
     }
 
     async fn unwritable(&mut self, topics: &[Str]) -> Result<Vec<Str>, LogError> {
@@ -258,6 +291,8 @@ impl JobLog for MemoryClient {
             .collect();
         self.positions.clone_from(positions);
         self.paused.retain(|place| positions.contains_key(place));
+        self.transactional_ends
+            .retain(|place, _| positions.contains_key(place));
         self.gaps.retain(|place, _| topics.contains_key(&place.0));
     }
 
@@ -348,6 +383,7 @@ impl JobLog for MemoryClient {
                 place,
                 first,
                 due,
+                producer: None,
             });
         }
         drop(planner);

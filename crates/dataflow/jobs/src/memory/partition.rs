@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
 use mainstem_client::Record;
+use mainstem_client::cut::{MarkerKind, TransactionalBatch};
 
 /// The records of a partition by offset. An offset without a visible record belongs to a marker, to an aborted transaction, or to a record that
 /// compaction removed.
@@ -13,6 +14,8 @@ pub(super) struct Partition {
     records: VecDeque<Option<Record>>,
     /// The offsets that compaction has removed.
     removed: BTreeSet<i64>,
+    /// Those of [producers](super::producers). Each has one offset.
+    transactional: Vec<TransactionalBatch>,
 }
 
 impl Partition {
@@ -27,6 +30,26 @@ impl Partition {
 
     pub(super) fn push(&mut self, record: Option<Record>) {
         self.records.push_back(record);
+    }
+
+    /// Says that the next offset belongs to a transaction. An abort hides its records.
+    pub(super) fn note_transactional(&mut self, producer: i64, marker: Option<MarkerKind>) {
+        let own = (self.transactional.iter().rev()).filter(|it| it.producer == producer);
+        let aborted = own.take_while(|it| it.marker.is_none() && marker == Some(MarkerKind::Abort));
+        for at in aborted.filter_map(|it| usize::try_from(it.offsets.start - self.start).ok()) {
+            self.records[at] = None;
+        }
+        let offsets = self.end()..self.end() + 1;
+        self.transactional.push(TransactionalBatch {
+            producer,
+            offsets,
+            marker,
+        });
+    }
+
+    pub(super) fn transactional(&self, range: Range<i64>) -> &[TransactionalBatch] {
+        let index = |offset| (self.transactional).partition_point(|it| it.offsets.start < offset);
+        &self.transactional[index(range.start)..index(range.end)]
     }
 
     /// Up to `max` visible records in a range, and the offset to continue at.

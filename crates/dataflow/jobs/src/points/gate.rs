@@ -1,4 +1,4 @@
-//! Chooses where a continuous reader stops: at a commit point of each writer, and anywhere in the topics of plain producers.
+//! Chooses where a continuous reader stops: at a commit point of each writer, and [between transactions](super::transactions) in the other topics.
 //!
 //! Example: a source has published the ends 10 and 20 for two topics, and then 14 and 25. A reader has got to 14 and 22. Its cut stays at
 //! 10 and 20 until it has read up to 25.
@@ -7,9 +7,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mainstem_client::cut::PartitionRanges;
 use mainstem_problem::{Problem, ProblemKind, Subject};
 use mainstem_protocol::Str;
 
+use super::transactions::TransactionGate;
 use super::{Accuracy, PointIndex, TopicVersion, Track};
 use crate::clock::ms;
 use crate::limits::{
@@ -29,6 +31,7 @@ pub struct Gate {
     /// The topics that have a writer.
     gated: BTreeSet<Str>,
     waits: BTreeMap<Str, Wait>,
+    transactions: TransactionGate,
     /// The gaps that the limits allow for.
     gaps: PartitionOffsets,
     has_synced: bool,
@@ -144,6 +147,27 @@ impl Gate {
         self.is_at_checkpoint
     }
 
+    /// The same for a cut between transactions, which is no checkpoint.
+    pub(crate) fn is_due(&self) -> bool {
+        self.transactions.is_due
+    }
+
+    /// Makes the next cut one between transactions, for a reader that has stopped inside one.
+    pub(crate) fn require_whole_transactions(&mut self, topics: impl Iterator<Item = Str>) {
+        self.transactions.is_required = true;
+        self.unsettled.extend(topics);
+    }
+
+    /// The records after the limits that belong to the cut.
+    pub(crate) fn beyond(&self) -> &PartitionRanges {
+        &self.transactions.beyond
+    }
+
+    /// The topics that a long transaction keeps at an earlier cut than the others.
+    pub(crate) fn left_behind(&self) -> &BTreeSet<Str> {
+        &self.transactions.left_behind
+    }
+
     /// Makes the next cut include the records before this offset. Call it for each partition before it is read.
     pub fn require(&mut self, place: &TopicPartition, offset: i64) {
         if self.limits.get(place) < Some(&offset) {
@@ -156,6 +180,7 @@ impl Gate {
     pub fn retain(&mut self, topics: &BTreeMap<Str, LogTopic>) {
         self.limits.retain(|place, _| topics.contains_key(&place.0));
         self.gaps.retain(|place, _| topics.contains_key(&place.0));
+        self.transactions.retain(|name| topics.contains_key(name));
         for names in [&mut self.unsettled, &mut self.plain, &mut self.gated] {
             names.retain(|name| topics.contains_key(name));
         }
@@ -178,7 +203,9 @@ impl Gate {
 
     /// True if a new point, or the passing of time, may move the limits.
     pub fn is_waiting(&self) -> bool {
-        !self.unsettled.is_empty() || self.waits.values().any(|it| it.since.is_some())
+        !self.unsettled.is_empty()
+            || self.transactions.is_waiting
+            || self.waits.values().any(|it| it.since.is_some())
     }
 
     /// Why the cut may split a transaction, or doesn't move.
@@ -196,17 +223,40 @@ impl Gate {
         let writers = self.find_writers(log, topics).await?;
         self.allow_for_gaps(log, topics).await?;
         self.is_at_checkpoint = false;
-        for topic in topics.values() {
-            if !self.gated.contains(&topic.name) {
-                self.follow(log.positions(), topic);
-            }
-        }
+        self.advance_ungated(log, topics).await?;
         self.waits.retain(|writer, _| writers.contains_key(writer));
         for (writer, topics) in &writers {
             let mut wait = self.waits.remove(writer).unwrap_or_default();
             self.advance_one(log, (writer, topics), &mut wait, is_full)
                 .await?;
             self.waits.insert(writer.clone(), wait);
+        }
+        Ok(())
+    }
+
+    async fn advance_ungated(
+        &mut self,
+        log: &mut impl JobLog,
+        topics: &BTreeMap<Str, LogTopic>,
+    ) -> Result<(), LogError> {
+        let topics = Vec::from_iter(topics.values().filter(|it| !self.is_gated(&it.name)));
+        self.transactions.retain(|name| !self.gated.contains(name));
+        let mut held = BTreeSet::new();
+        for topic in &topics {
+            let state = (&self.limits, self.is_settled(&topic.name));
+            if self.transactions.holds(log, topic, state)
+                || self.left_behind().contains(&topic.name)
+            {
+                held.insert(topic.name.clone());
+            } else {
+                self.follow(log.positions(), topic);
+            }
+        }
+        let (topics, is_shared) = ((&topics[..], &held), self.has_checkpoints);
+        let ends = self.transactions.next(log, topics, &self.limits, is_shared);
+        for (place, end) in ends.await?.into_iter().flatten() {
+            self.require(&place, end);
+            self.unsettled.remove(&place.0);
         }
         Ok(())
     }

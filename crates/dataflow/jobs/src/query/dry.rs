@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use mainstem_client::cut::{TransactionCut, UncutTopics};
 use mainstem_client::{NewRecord, NewTopic, RecordList};
 use mainstem_protocol::Str;
 use tokio::sync::watch;
@@ -88,6 +89,17 @@ impl<F: AsyncFnMut()> JobLog for DryLog<'_, F> {
 
     async fn wait_for_quota(&mut self) {
         self.cluster.wait_for_quota().await;
+    }
+
+    async fn cut(
+        &mut self,
+        places: &[TopicPartition],
+    ) -> Result<Result<TransactionCut, UncutTopics>, LogError> {
+        self.cluster.cut(places).await
+    }
+
+    fn transactional_ends(&self) -> &PartitionOffsets {
+        self.cluster.transactional_ends()
     }
 
     fn gaps(&self) -> &PartitionOffsets {

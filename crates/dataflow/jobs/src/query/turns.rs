@@ -96,7 +96,7 @@ impl<B: Body> Query<B> {
         let mut fillers = Fillers::new(log, session, self.body.fillers());
         status.set_filling(!session.inputs.have_caught_up());
         status
-            .unless_stopped(log.join(&session.inputs))
+            .unless_stopped(log.join(&session.inputs, self.body.needs_order()))
             .await
             .transpose()?;
         intake.start(log.now());
@@ -276,6 +276,7 @@ async fn gather(
 ) -> Result<RecordList, JobError> {
     let (status, began) = (session.status, log.now());
     let (mut records, mut bytes) = (RecordList::default(), 0);
+    session.inputs.aim_at_cut(log.cut_of_turn());
     loop {
         session.inputs.advance(log);
         // A job that will wait for memory should hold few records meanwhile.
@@ -288,7 +289,10 @@ async fn gather(
             return Ok(records);
         }
         let read = status.unless_stopped(log.read(STEP_BYTES - bytes)).await;
-        let added = read.ok_or(JobError::Stopped)??;
+        let added = session
+            .inputs
+            .overlap
+            .admit_all(read.ok_or(JobError::Stopped)??);
         status.note_held(added.memory_share());
         bytes += added.memory();
         records.append(&added);

@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use mainstem_client::cut::OffsetRanges;
 use mainstem_client::{Epochs, Record};
 use mainstem_problem::{Problem, ProblemKind};
 
@@ -137,7 +138,9 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
             name,
             status,
             intake: Intake::new(status),
-            cuts: sink.takes_parts().then(|| Cuts::new(book.inputs())),
+            cuts: sink
+                .takes_parts()
+                .then(|| Cuts::new(&mut book, sink.upserts())),
             has_left_out: false,
             sink,
             pending: Pending::default(),
@@ -386,6 +389,8 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
                         from,
                         next,
                         stamp: Some(stamp),
+                        taken_before: OffsetRanges::default(),
+                        taken_after: OffsetRanges::default(),
                     },
                 );
                 // The next proof stores the extents.
@@ -435,8 +440,8 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
         self.status.note_read(records.len());
         self.book.note_read(records, log.now());
         self.book.inputs().advance(log);
-        if let Some(cuts) = self.cuts.as_ref().filter(|it| !it.held.is_empty()) {
-            self.book.inputs().hold_back(&cuts.held);
+        if let Some(cuts) = &self.cuts {
+            cuts.hold_back(self.book.inputs());
         }
         let times = records.iter().map(|record| record.timestamp);
         self.pending.oldest = times.chain(self.pending.oldest).min();
@@ -505,6 +510,8 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
         if self.sink.repeats_commits() && self.has_rows() {
             self.note_extents(&positions, log.now());
         }
+        let has_overlap =
+            (self.cuts.as_mut()).is_some_and(|it| it.note_commit(&mut self.book, &self.stored));
         loop {
             // A cache or a file can't fence. After a long pause, this worker would write old records over those of its successor.
             let is_old = self.proved_at.is_none_or(|at| since(log, at) >= PROOF_AGE);
@@ -513,7 +520,7 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
                 self.proved_at = Some(log.now());
             }
             self.book.write_letters(log, must_prove).await?;
-            if !self.has_rows() && self.book.inputs().falls.is_empty() {
+            if !self.has_rows() && !has_overlap && self.book.inputs().falls.is_empty() {
                 break;
             }
             let epochs = log.epochs();

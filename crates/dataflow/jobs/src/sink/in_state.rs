@@ -93,6 +93,7 @@ impl<L: JobLog, S: JobSink> Work<L> for Start<'_, S> {
             session,
             has_positions: self.sink.keeps() == StoredWithRows::Nothing,
             letters: Vec::new(),
+            has_new_ranges: false,
         };
         let mut copying = Copying::new(self.job, status, &mut self.sink, book);
         copying.intake = intake;
@@ -104,6 +105,8 @@ struct InState<'a, 'b> {
     session: &'a mut Session<'b>,
     has_positions: bool,
     letters: Vec<Rejected>,
+    /// True if an extent with taken offsets isn't written yet.
+    has_new_ranges: bool,
 }
 
 impl OffsetStore for InState<'_, '_> {
@@ -168,6 +171,7 @@ impl OffsetStore for InState<'_, '_> {
 
     fn set_extent(&mut self, place: &TopicPartition, extent: CommitRange) {
         let key = self.extent_key(place);
+        self.has_new_ranges |= !extent.taken_after.is_empty();
         self.session
             .state_store
             .state
@@ -183,7 +187,10 @@ impl OffsetStore for InState<'_, '_> {
         if self.session.status.is_stopped() {
             return Err(JobError::Stopped);
         }
-        if !self.letters.is_empty() || (must_prove && self.has_positions) {
+        if std::mem::take(&mut self.has_new_ranges)
+            || !self.letters.is_empty()
+            || (must_prove && self.has_positions)
+        {
             let letters = std::mem::take(&mut self.letters);
             self.session
                 .commit(log, &letters.into(), RecordList::EMPTY)

@@ -120,6 +120,11 @@ impl Outlet {
         self.sink.takes_parts()
     }
 
+    /// See [`plugin::Sink::upserts`].
+    pub fn upserts(&self) -> bool {
+        self.sink.upserts()
+    }
+
     /// See [`super::JobSink::write_part`].
     pub async fn write_part(&mut self) -> Result<Vec<Refused<BadRecord>>, Error> {
         self.store(None).await

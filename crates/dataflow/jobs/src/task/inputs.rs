@@ -8,6 +8,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use mainstem_client::cut::PartitionRanges;
 use mainstem_client::{BorrowedRecord, Epochs, Record};
 use mainstem_problem::{Problem, ProblemKind, Subject};
 use mainstem_protocol::Str;
@@ -19,6 +20,7 @@ use crate::job::{Job, JobError};
 use crate::limits::LOOK;
 use crate::log::{JobLog, LogError, LogTopic, PartitionOffsets, TopicPartition};
 use crate::status::JobStatus;
+use crate::task::overlap::Overlap;
 
 /// Log ends that are to be reached.
 #[derive(Debug, Default)]
@@ -174,6 +176,7 @@ pub struct Inputs {
     paused: BTreeSet<TopicPartition>,
     /// The positions that have gone back, because the log lacks their records. A sink clears this once it has stored them.
     pub falls: Vec<PositionOverride>,
+    pub(crate) overlap: Overlap,
 }
 
 impl Inputs {
@@ -211,6 +214,7 @@ impl Inputs {
             looked_at: now,
             paused: BTreeSet::new(),
             falls: Vec::new(),
+            overlap: Overlap::default(),
             topics,
         }
     }
@@ -234,6 +238,7 @@ impl Inputs {
             is_waiting: true,
             ..Self::unread(topics, log.now())
         };
+        inputs.overlap.tables.extend(job.tables.iter().cloned());
         let known = Stored::new(stored);
         for topic in inputs.topics.values() {
             let is_other =
@@ -295,13 +300,18 @@ impl Inputs {
     pub(crate) fn advance(&mut self, log: &mut impl JobLog) {
         for (place, next) in log.positions() {
             if let Some(position) = self.positions.get_mut(place) {
-                *position = *next;
+                *position = self.overlap.position(place, *next);
             }
         }
         if self.is_waiting && !self.is_held && self.tables_read.are_reached(&self.positions) {
             self.is_waiting = false;
             self.assign(log);
         }
+    }
+
+    /// Call it before reading for a cut, once all records so far are processed.
+    pub(crate) fn aim_at_cut(&mut self, cut: (&PartitionOffsets, &PartitionRanges)) {
+        self.overlap.aim(&self.positions, cut);
     }
 
     /// Lets the streams wait for [`Self::release`], unless the job has read some of their records. Call it before the first poll.
@@ -333,6 +343,18 @@ impl Inputs {
             .into_iter();
         self.positions
             .extend(held.map(|it| ((it.topic, it.partition), it.next)));
+    }
+
+    /// Moves the positions back to these limits, until the next [`Self::advance`].
+    pub(crate) fn limit_to<'a>(
+        &mut self,
+        limits: impl Iterator<Item = (&'a TopicPartition, &'a i64)>,
+    ) {
+        for (place, limit) in limits {
+            if let Some(position) = self.positions.get_mut(place) {
+                *position = *limit.min(position);
+            }
+        }
     }
 
     /// Pauses these partitions of streams, and resumes all others.
@@ -441,7 +463,7 @@ impl Inputs {
                 topic_id: found.map(|found| found.id.clone()).unwrap_or_default(),
                 topic: topic.clone(),
                 partition: *partition,
-                next: first.get(&(topic, *partition)).copied().unwrap_or(*next),
+                next: (first.get(&(topic, *partition))).map_or(*next, |first| *first.min(next)),
             }
         });
         positions.collect()

@@ -40,9 +40,12 @@ impl<'a> Session<'a> {
         job: &'a Job,
         status: &'a JobStatus,
         state_store: StateStore,
-        inputs: Inputs,
+        mut inputs: Inputs,
         least: Stored,
     ) -> Self {
+        let mut taken = state_store.taken(inputs.topics());
+        taken.retain(|place, _| inputs.falls.iter().all(|it| it.place != *place));
+        inputs.overlap.resume(taken);
         status.set_dead_letters(state_store.dead_letters());
         Self {
             job,
@@ -140,6 +143,13 @@ impl<'a> Session<'a> {
         }
         self.state_store
             .set_progress(self.inputs.skipped(), positions, log.epochs());
+        let taken = self.inputs.overlap.taken(|place| {
+            let mut firsts = unprocessed.firsts();
+            let first = firsts.find(|it| (it.topic, it.partition) == (&place.0, place.1));
+            let end = first.map_or(i64::MAX, |it| it.offset);
+            self.inputs.positions()[place].min(end)..end
+        });
+        self.state_store.set_taken(self.inputs.topics(), &taken);
         let now = log.now();
         let letters: Vec<Letter<'_>> = rejected.iter().map(Letter::new).collect();
         let topics = self.inputs.topics();

@@ -121,6 +121,7 @@ impl Bank<'_> {
                     since: self.epoch.unsigned_abs(),
                     until: None,
                     ends: topic.partitions.values().map(|it| it.end).collect(),
+                    beyond: BTreeMap::new(),
                     accuracy: Accuracy::Exact,
                 });
             }
@@ -313,6 +314,7 @@ fn a_sink_of_several_views_commits_no_stale_point() {
                 since: 2,
                 until: None,
                 ends: vec![ends[topic].partitions[&0].end],
+                beyond: BTreeMap::new(),
                 accuracy,
             });
         }

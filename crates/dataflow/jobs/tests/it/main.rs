@@ -15,3 +15,4 @@ mod repeats;
 mod sinks;
 mod time;
 mod totals;
+mod transactions;

@@ -14,7 +14,7 @@ use mainstem_views::broken::{RecordPlace, UnreplacedEvents};
 use mainstem_views::decode::{DecodeErrorCause, RowDecoder};
 use mainstem_views::latest::{LatestRows, record_bytes};
 
-use super::Running;
+use super::{LaterRecords, Running};
 use crate::index::Index;
 use crate::limits::{HISTORY_FACTOR, HISTORY_RECORDS_MIN, SEARCH_FACTOR, SEARCH_OFFSETS_MIN};
 use crate::reader::{TopicReader, failed};
@@ -86,7 +86,7 @@ impl Table<'_> {
     /// The index that can stand in for a scan. Only a lookup builds one.
     async fn index(&self, cut: &TopicEnd) -> Result<Option<Arc<Index>>> {
         let Running { scan, reading, .. } = self.running;
-        if !scan.is_indexed || self.running.uncommitted().is_some() {
+        if !scan.is_indexed || self.running.uncommitted().is_some() || cut.has_beyond() {
             return Ok(None);
         }
         let (cluster, table) = (self.running.cluster().await?, (&*scan.schema, cut));
@@ -117,13 +117,6 @@ impl Table<'_> {
         prepared.map(|()| records).map_err(failed)
     }
 
-    async fn uncommitted(&self, decoder: &mut RowDecoder) -> Result<Vec<&Record>> {
-        match self.running.uncommitted() {
-            Some(own) => own.records(self.running, decoder).await,
-            None => Ok(Vec::new()),
-        }
-    }
-
     async fn read_versions(&self, mut reader: TopicReader) -> Result<()> {
         let mut decoder = self.running.decoder(&self.running.used());
         let (mut bytes, mut read) = (0, 0);
@@ -144,9 +137,12 @@ impl Table<'_> {
             }
         }
         reader.check_ids().await.map_err(failed)?;
-        for record in self.uncommitted(&mut decoder).await? {
-            if let Err(cause) = decoder.push(record) {
-                self.note(record, cause);
+        let mut later = LaterRecords::new(self.running).await?;
+        while let Some(records) = later.next(&mut decoder).await? {
+            for record in records.iter() {
+                if let Err(cause) = decoder.push(record) {
+                    self.note(record, cause);
+                }
             }
         }
         self.send_versions(&mut decoder, read).await.map(|_| ())
@@ -219,9 +215,12 @@ impl Table<'_> {
             }
         }
         reader.check_ids().await.map_err(failed)?;
-        for record in self.uncommitted(latest.decoder()).await? {
-            if let Err(cause) = latest.push(record)? {
-                self.note(record, cause);
+        let mut later = LaterRecords::new(self.running).await?;
+        while let Some(records) = later.next(latest.decoder()).await? {
+            for record in records.iter() {
+                if let Err(cause) = latest.push(record)? {
+                    self.note(record, cause);
+                }
             }
         }
         unread.report(self.running.topic(), &reading.broken);

@@ -210,6 +210,10 @@ impl mainstem_jobs::JobSink for Direct<'_> {
         self.job.lake().is_none()
     }
 
+    fn upserts(&self) -> bool {
+        self.job.from.is_table() && !self.job.is_history
+    }
+
     async fn write_part(&mut self) -> Result<Vec<Refused>, SinkError> {
         self.store(None).await
     }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mainstem_client::cut::PartitionRanges;
 use mainstem_jobs::points::{PointIndex, Track};
 use mainstem_jobs::{LogTopic, PartitionOffsets};
 use mainstem_protocol::Str;
@@ -161,6 +162,26 @@ impl<'a> Search<'a> {
                 return Some(ends);
             }
         }
+    }
+
+    /// The records that the views have taken beyond the `chosen` ends of their inputs. No two cuts of a group have the same ends.
+    pub(super) fn beyond(&self, index: &PointIndex, chosen: &PartitionOffsets) -> PartitionRanges {
+        let (parties, mut beyond) = (self.parties(index), PartitionRanges::new());
+        for (name, track) in parties
+            .iter()
+            .flat_map(|it| &it.tracks)
+            .filter(|it| it.1.entry.is_input)
+        {
+            let (topic, tracks) = (&self.topics[*name], [*track]);
+            let mut versions = PointIndex::common(&tracks).map(|it| it[0]);
+            let found = versions.find(|it| {
+                it.ends_of(topic)
+                    .all(|(place, end)| chosen.get(&place) == Some(&end))
+            });
+            let ranges = found.into_iter().flat_map(|it| &it.beyond);
+            beyond.extend(ranges.map(|(at, it)| ((topic.name.clone(), *at), it.clone())));
+        }
+        beyond
     }
 
     /// A view that has rows from a switch, but no point yet. On a cluster without points, none will come.

@@ -70,7 +70,7 @@ impl Mark {
         ];
         fields
             .into_iter()
-            .chain(self.extent.map(|it| ("extent", it.to_string())))
+            .chain(self.extent.as_ref().map(|it| ("extent", it.to_string())))
             .chain(self.is_kept.then(|| ("in_target", "true".to_owned())))
             .chain(self.loss.clone().map(|it| ("loss", it)))
             .map(|(name, value)| (name.to_owned(), value.into()))
@@ -281,7 +281,7 @@ impl OffsetStore for Marks<'_> {
     }
 
     fn extent(&self, place: &TopicPartition) -> Option<CommitRange> {
-        self.marks.get(place)?.extent
+        self.marks.get(place)?.extent.clone()
     }
 
     fn set_extent(&mut self, place: &TopicPartition, extent: CommitRange) {

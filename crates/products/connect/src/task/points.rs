@@ -226,6 +226,7 @@ fn version(since: u64, ends: Vec<i64>) -> TopicVersion {
         since,
         until: None,
         ends,
+        beyond: BTreeMap::new(),
         accuracy: Accuracy::Exact,
     }
 }

@@ -222,6 +222,10 @@ impl JobSink<Rejection> for Converting<'_> {
         self.outlet.takes_parts() && self.task.tasks == 1
     }
 
+    fn upserts(&self) -> bool {
+        self.outlet.upserts()
+    }
+
     async fn write_part(&mut self) -> Result<Vec<Refused<Rejection>>, Error> {
         let refused = self.outlet.write_part().await?;
         Ok(self.refusals(refused))

@@ -93,7 +93,8 @@ impl Session {
             self.column_warnings(&catalog, &[&lookup.table], None)
                 .await?,
         );
-        let Some(cut) = snapshot.and_then(|it| it.cut(&schema.topic).cloned()) else {
+        let cut = snapshot.and_then(|it| it.cut(&schema.topic).cloned());
+        let Some(cut) = cut.filter(|it| !it.has_beyond()) else {
             return Ok(None);
         };
         let cluster = self.connected().await?.cluster.clone();

@@ -127,9 +127,15 @@ impl Session {
             let guarantee = "while data flows, its inputs can be from different moments";
             texts(["consistency", &cause, "", "nothing", guarantee])
         });
+        let mut rows = Vec::from_iter(stages.chain(causes));
+        if !self.connected().await?.cluster.is_mainstem().await? {
+            let cause = "only Mainstem's brokers tell which records belong to one transaction";
+            let guarantee = "a producer's transaction can arrive in parts";
+            rows.push(texts(["consistency", cause, "", "nothing", guarantee]));
+        }
         Ok(StatementResult::Listing(
             &["name", "plan", "key", "state", "guarantee"],
-            stages.chain(causes).collect(),
+            rows,
         ))
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use mainstem_client::{RecordList, RecordRun};
+use mainstem_protocol::Str;
 
 use super::Driver;
 use crate::clock::ms;
@@ -14,6 +15,7 @@ use crate::limits::{
     SCARCE_STEP_BYTES, SKIPPED_OFFSETS_MIN, SMALL_FETCH_BYTES, STEP_BYTES, STEP_TIME,
 };
 use crate::log::{JobLog, LogError, PartitionOffsets, TopicPartition};
+use crate::points::reach_of;
 
 impl<L: JobLog> Driver<'_, L> {
     /// Waits for something to do. Then it reads until the input is drained, an epoch would be large, or its time is over.
@@ -89,7 +91,7 @@ impl<L: JobLog> Driver<'_, L> {
             || board.wants_look
             || board.wants_claim
             || board.schedule.has_news()
-            || ((self.has_unread || self.gate.has_more())
+            || ((self.has_unread || self.gate.has_more() || self.gate.is_due())
                 && board.schedule.needs_epoch(None, false))
     }
 
@@ -185,17 +187,10 @@ impl<L: JobLog> Driver<'_, L> {
     /// Begins an epoch if there is something new, and a member that can take it.
     pub(super) async fn begin_epoch(&mut self) -> Result<(), LogError> {
         let group = self.group;
-        let (required, is_full) = group.change(|board| {
-            (
-                board.schedule.take_required(),
-                self.uncut_bytes >= self.epoch_bytes(board),
-            )
+        let is_full = group.change(|board| {
+            self.take_requirements(board);
+            self.uncut_bytes >= self.epoch_bytes(board)
         });
-        for (place, offset) in &required {
-            if self.log.positions().contains_key(place) && self.origins.contains_key(&place.0) {
-                self.gate.require(place, *offset);
-            }
-        }
         self.points.mark_unchanged();
         self.gate.advance(self.log, &self.origins, is_full).await?;
         let is_reached = self.reach_limits(is_full);
@@ -211,7 +206,11 @@ impl<L: JobLog> Driver<'_, L> {
                     cut.insert(name.clone(), ends);
                 }
             }
-            self.has_unread |= !cut.is_empty();
+            let has_rejoined = |name: &Str| {
+                schedule.is_left_behind(name) && !self.gate.left_behind().contains(name)
+            };
+            self.has_unread |=
+                !cut.is_empty() || (is_reached && self.origins.keys().any(has_rejoined));
             let is_backlog = is_full && !cut.is_empty();
             if schedule.wants_epoch() || (self.has_unread && schedule.needs_epoch(None, is_backlog))
             {
@@ -222,6 +221,10 @@ impl<L: JobLog> Driver<'_, L> {
                     self.checkpoint_at = self.log.now();
                 }
                 self.has_unread = false;
+                if is_reached {
+                    let (beyond, left_behind) = (self.gate.beyond(), self.gate.left_behind());
+                    schedule.set_overlap(|it| cut.contains_key(it), beyond, left_behind);
+                }
                 schedule.begin(cut, is_checkpoint);
             }
             board.doubt = self.gate.doubt().cloned();
@@ -236,14 +239,24 @@ impl<L: JobLog> Driver<'_, L> {
         Ok(())
     }
 
+    /// Tells the gate what the views that have joined need of the next cut.
+    fn take_requirements(&mut self, board: &mut Board) {
+        for (place, offset) in &board.schedule.take_required() {
+            if self.log.positions().contains_key(place) && self.origins.contains_key(&place.0) {
+                self.gate.require(place, *offset);
+            }
+        }
+        if board.schedule.take_need_for_cut() {
+            self.gate
+                .require_whole_transactions(self.origins.keys().cloned());
+        }
+    }
+
     /// False while the driver reads on to the next cut. If that is far, it skips there, and members read the gap from the log.
     fn reach_limits(&mut self, is_full: bool) -> bool {
         let read = self.log.positions();
-        let limits = self.gate.limits().iter();
-        let ahead = limits.filter(|(place, limit)| read.get(place) < Some(limit));
-        let ahead = ahead
-            .map(|(place, limit)| (place.clone(), *limit))
-            .collect::<BTreeMap<_, _>>();
+        let mut ahead = reach_of(self.gate.limits(), self.gate.beyond());
+        ahead.retain(|place, limit| read.get(place) < Some(limit));
         let is_reached = ahead.is_empty();
         let skips = is_full || ahead.keys().any(|place| self.paused.contains(place));
         if skips {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use mainstem_client::cut::{TransactionCut, UncutTopics};
 use mainstem_client::{Epochs, NewRecord, NewTopic, RecordList};
 use mainstem_protocol::Str;
 use tokio::sync::watch;
@@ -125,6 +126,17 @@ impl<L: JobLog> JobLog for Member<'_, L> {
     fn positions(&self) -> &PartitionOffsets {
         let reading = self.reading.as_ref();
         reading.map_or_else(|| self.own.positions(), |it| &it.assigned)
+    }
+
+    async fn cut(
+        &mut self,
+        places: &[TopicPartition],
+    ) -> Result<Result<TransactionCut, UncutTopics>, LogError> {
+        self.own.cut(places).await
+    }
+
+    fn transactional_ends(&self) -> &PartitionOffsets {
+        self.own.transactional_ends()
     }
 
     fn gaps(&self) -> &PartitionOffsets {

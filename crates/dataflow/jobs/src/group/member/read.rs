@@ -146,7 +146,7 @@ fn take_chunks<'a>(
     let (mut records, mut spans) = (RecordList::default(), Vec::new());
     for (place, range, chunk) in chunks {
         let offsets = chunk.range.start.max(range.start)..chunk.range.end.min(range.end);
-        if board.schedule.count_readers(&place.0) == 1 {
+        if board.schedule.count_readers(&place.0) == 1 && !board.schedule.has_beyond(place) {
             board.cache.drop_before(place, offsets.end);
         }
         spans.push(Span {

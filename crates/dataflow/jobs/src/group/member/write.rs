@@ -132,7 +132,7 @@ impl<L: JobLog> Member<'_, L> {
                     board.schedule.offer(job, *is_exact);
                 }
                 (None, Some(reading)) if self.turn.is_some() => {
-                    board.schedule.set_positions(job, &reading.all);
+                    board.schedule.set_positions(job, &reading.positions());
                 }
                 _ => {}
             }

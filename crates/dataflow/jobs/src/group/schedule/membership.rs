@@ -60,6 +60,7 @@ impl Schedule {
             self.overdue.remove(output);
         }
         self.required.extend(joining.positions.clone());
+        self.needs_cut |= joining.needs_cut;
         let node = Node {
             inputs: joining.inputs.into_keys().collect(),
             output: joining.output,
@@ -72,6 +73,7 @@ impl Schedule {
             done: None,
             last: None,
             needs_turn: true,
+            needs_order: joining.needs_order,
             is_slow: false,
             is_partial,
             version: None,

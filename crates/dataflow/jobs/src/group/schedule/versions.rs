@@ -28,6 +28,7 @@ impl Schedule {
                 since: epoch,
                 until: None,
                 ends,
+                beyond: BTreeMap::new(),
                 accuracy,
             });
         }
@@ -107,6 +108,9 @@ impl Schedule {
                     since: *since,
                     until: None,
                     ends: ends.clone(),
+                    beyond: (self.beyond_of(name).filter(|it| !it.1.is_empty()))
+                        .map(|(place, it)| (place.1, it.clone()))
+                        .collect(),
                     accuracy: Accuracy::Exact,
                 };
                 let entry = CommitPointEntry {

@@ -3,12 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use mainstem_client::{Cluster, Consumer, EpochEnd, Epochs, NewRecord, TransactionalWriter};
+use mainstem_client::cut::{ClusterTails, CutFinder, TransactionCut, UncutTopics};
+use mainstem_client::{
+    Cluster, Consumer, EpochEnd, Epochs, NewRecord, SharedConnections, TransactionalWriter,
+};
 use mainstem_protocol::Str;
 
 use super::CLAIMED;
-use crate::limits::WRITE_CHUNK;
-use crate::log::{LogError, TopicPartition};
+use crate::limits::{TRANSACTION_WAIT, WRITE_CHUNK};
+use crate::log::{LogError, PartitionOffsets, TopicPartition};
 
 /// The connections of a worker.
 #[derive(Debug)]
@@ -25,6 +28,9 @@ pub(super) struct Claimed {
     pub(super) published: Option<Published>,
     /// What [`crate::JobLog::rejoin`] has found.
     pub(super) joined: BTreeMap<TopicPartition, EpochEnd>,
+    pub(super) cuts: CutFinder,
+    /// With the process's own login, because the job's owner may not see the transactions of others. `None` before the first cut.
+    pub(super) coordinators: Option<Cluster>,
 }
 
 /// The offsets that a group has.
@@ -38,6 +44,38 @@ pub(super) struct Published {
 }
 
 impl Claimed {
+    /// See [`crate::JobLog::cut`].
+    pub(super) async fn cut(
+        &mut self,
+        own: &SharedConnections,
+        stable: &PartitionOffsets,
+    ) -> Result<Result<TransactionCut, UncutTopics>, LogError> {
+        let coordinators = match &self.coordinators {
+            Some(connected) => connected,
+            None => self.coordinators.insert(own.connect().await?),
+        };
+        let mut tails = ClusterTails {
+            partitions: &self.cluster,
+            coordinators,
+        };
+        let cut = self.cuts.find(&mut tails, stable, TRANSACTION_WAIT).await?;
+        let mut names = Vec::from_iter(stable.keys().map(|it| it.0.clone()));
+        names.dedup();
+        let mut grown = BTreeSet::new();
+        for topic in self.cluster.find_lineages(&names).await? {
+            let name = Str::from(topic.name);
+            let mut places = topic.partitions.iter().map(|it| (name.clone(), it.index));
+            if places.any(|it| !stable.contains_key(&it)) {
+                grown.insert(name);
+            }
+        }
+        Ok(if grown.is_empty() {
+            cut
+        } else {
+            Err(UncutTopics(grown))
+        })
+    }
+
     /// Checks that no topic was replaced, and adds records to the transaction. `read` are the ids of the topics that are read.
     pub(super) async fn write<'a>(
         &mut self,

@@ -5,13 +5,16 @@
 //! ```
 //!
 //! It has the version of the format, the writer's run, the topic id and the flags. Then come the first epoch, the last one or `-`, and the end
-//! of each partition, unless the run has no version of the topic. A note follows on further lines.
+//! of each partition, unless the run has no version of the topic. A note follows on further lines. The end of an input can have
+//! [ranges](OffsetRanges) after it, which also belong to the cut: `977+980-984`.
 //!
 //! Compaction keeps only the last entry. So one without a version repeats the last version that the topic has had. That follows the flags, with its
 //! run and the number of its [`Accuracy`]: `p@1767225000000,0,41,-,1200,0,977`.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
+use mainstem_client::cut::OffsetRanges;
 use mainstem_protocol::Str;
 
 use crate::log::{LogTopic, TopicPartition};
@@ -43,6 +46,8 @@ pub struct TopicVersion {
     pub until: Option<u64>,
     /// By partition.
     pub ends: Vec<i64>,
+    /// See [`mainstem_client::cut::TransactionCut::beyond`]. Only an input has some.
+    pub beyond: BTreeMap<i32, OffsetRanges>,
     pub accuracy: Accuracy,
 }
 
@@ -76,21 +81,29 @@ impl TopicVersion {
         let until = self.until.map_or(NONE.to_owned(), |it| it.to_string());
         // Writing to a string can't fail.
         let _ = write!(text, "{separator}{}{separator}{until}", self.since);
-        for end in &self.ends {
-            let _ = write!(text, "{separator}{end}");
+        for (partition, end) in (0..).zip(&self.ends) {
+            let beyond = self.beyond.get(&partition).unwrap_or(OffsetRanges::NONE);
+            let _ = write!(text, "{separator}{end}{beyond}");
         }
     }
 
     fn decode<'a>(accuracy: Accuracy, mut words: impl Iterator<Item = &'a str>) -> Option<Self> {
-        Some(Self {
+        let mut version = Self {
             since: words.next()?.parse().ok()?,
             until: match words.next()? {
                 NONE => None,
                 until => Some(until.parse().ok()?),
             },
-            ends: words.map(|it| it.parse().ok()).collect::<Option<_>>()?,
+            ends: Vec::new(),
+            beyond: BTreeMap::new(),
             accuracy,
-        })
+        };
+        for (partition, word) in (0..).zip(words) {
+            let (end, beyond) = OffsetRanges::split(word)?;
+            version.ends.push(end.parse().ok()?);
+            (version.beyond).extend((!beyond.is_empty()).then_some((partition, beyond)));
+        }
+        Some(version)
     }
 
     /// The end of each partition of a topic. A partition that was added later is empty.
@@ -180,6 +193,7 @@ mod tests {
             "1 7 id ipxf 3 4 9",
             "1 7 id xsg 3 4 9",
             "1 7 id p",
+            "1 7 id i 3 - 9+11-13+15-16 4",
             "1 7 id p@6,1,41,-,1200,0",
             "1 7 id -\na\nb",
         ] {
