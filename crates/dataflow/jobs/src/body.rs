@@ -63,6 +63,11 @@ pub trait Body: Send {
         None
     }
 
+    /// True if each key must stay in its partition of the output. The runtime then ignores partitions that are added after the first step.
+    fn keeps_keys_in_place(&self) -> bool {
+        false
+    }
+
     /// Fetches what [`Self::step`] needs for these records, such as their schemas. It must find the same every time.
     fn prepare(&mut self, _: &RecordList) -> impl Future<Output = Result<(), JobError>> {
         async { Ok(()) }

@@ -60,6 +60,7 @@ pub use sink::{JobSink, Refused, StoredWithRows, report_if_slow};
 pub use state::JobState;
 pub use state::disk::{DiskError, LocalMap, StateSpace};
 pub use state::small::SmallBytes;
+pub use state::versions::RecordVersion;
 pub use status::JobStatus;
 pub use task::fencing::{fence_group_of, fence_job};
 pub use task::inputs::{Inputs, PositionOverride};

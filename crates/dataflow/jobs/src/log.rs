@@ -31,6 +31,8 @@ pub struct LogTopic {
     pub name: Str,
     /// Changes if the topic is deleted and created again. A mirror has that of its source.
     pub id: Str,
+    /// See [`Record::growths`].
+    pub growths: u16,
     /// The log start offset and the log end offset of each partition.
     pub partitions: BTreeMap<i32, Range<i64>>,
 }

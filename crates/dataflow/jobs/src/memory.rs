@@ -34,6 +34,7 @@ const BEGIN: i64 = 1_767_225_600_000;
 #[derive(Debug)]
 struct StoredTopic {
     id: u64,
+    growths: u16,
     partitions: Vec<Partition>,
 }
 
@@ -115,6 +116,14 @@ impl MemoryLog {
     /// Creates a topic, or adds partitions to it.
     pub fn create(&self, topic: &str, partitions: usize) {
         self.contents().create(&Str::from(topic), partitions);
+    }
+
+    /// Gives a topic one more partition.
+    pub fn add_partition(&self, topic: &str) {
+        let mut contents = self.contents();
+        if let Some(count) = contents.topics.get(topic).map(|it| it.partitions.len()) {
+            contents.create(&Str::from(topic), count + 1);
+        }
     }
 
     /// Deletes a topic.
@@ -257,8 +266,10 @@ impl Contents {
         let id = self.ids;
         let topic = self.topics.entry(topic.clone()).or_insert(StoredTopic {
             id,
+            growths: 0,
             partitions: Vec::new(),
         });
+        topic.growths += u16::from((1..partitions).contains(&topic.partitions.len()));
         while topic.partitions.len() < partitions {
             topic.partitions.push(Partition::default());
         }
@@ -284,6 +295,7 @@ impl Contents {
     /// Appends a record. It takes an offset also if it isn't visible.
     fn append(&mut self, place: TopicPartition, record: &NewRecord<'_>, is_visible: bool) {
         self.appended += 1;
+        let growths = self.topics.get(&place.0).map_or(0, |it| it.growths);
         let Some(partition) = self.partition(&place) else {
             return;
         };
@@ -295,6 +307,7 @@ impl Contents {
             topic: place.0,
             partition: place.1,
             offset: partition.end(),
+            growths,
             timestamp: record.timestamp,
             key: record.key.map(Bytes::copy_from_slice),
             value: record.value.map(Bytes::copy_from_slice),

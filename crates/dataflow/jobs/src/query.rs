@@ -98,6 +98,8 @@ struct Query<B> {
     is_new: bool,
     /// The output has at least this many partitions.
     partitions: usize,
+    /// The partitions of the output that get keys. See [`Body::keeps_keys_in_place`].
+    spread: Option<u32>,
     /// True if the last step could have had twice as many calls.
     has_few_calls: bool,
     /// The records that it computes in about [`COMPUTE_TIME`].
@@ -119,6 +121,7 @@ impl<B: Body> Query<B> {
             body,
             is_new: true,
             partitions: 1,
+            spread: None,
             has_few_calls: false,
             records_max: usize::MAX,
             large_step_at: None,
@@ -129,12 +132,19 @@ impl<B: Body> Query<B> {
         }
     }
 
-    /// See [`Body::same_partitions`].
-    async fn grow_output(
+    /// See [`Body::same_partitions`] and [`Body::keeps_keys_in_place`].
+    async fn prepare_output(
         &mut self,
         log: &mut impl JobLog,
-        session: &Session<'_>,
+        session: &mut Session<'_>,
     ) -> Result<(), JobError> {
+        if self.spread.is_none()
+            && self.body.keeps_keys_in_place()
+            && let Some(output) = self.body.output()
+            && let Some(topic) = log.find(&output).await?
+        {
+            self.spread = Some(session.state_store.keep_spread(&topic));
+        }
         if let Some(same) = self.body.same_partitions()
             && let Some(input) = session.inputs.topics().get(&same.input)
             && input.partitions.len() > self.partitions
@@ -291,7 +301,7 @@ impl<B: Body> Query<B> {
         session: &mut Session<'_>,
         records: &RecordList,
     ) -> Result<(), JobError> {
-        self.grow_output(log, session).await?;
+        self.prepare_output(log, session).await?;
         self.body.prepare(records).await?;
         let is_first = self.is_new;
         // The first turn can come before the first records.

@@ -22,7 +22,7 @@ use mainstem_protocol::Str;
 use crate::clock::progress::InputPosition;
 use crate::job::JobError;
 use crate::limits::{SINK_CHUNK, SINK_SLOW};
-use crate::log::{JobLog, LogTopic};
+use crate::log::{JobLog, LogTopic, PartitionOffsets};
 use crate::status::JobStatus;
 
 /// A record that a sink can't store, and the cause.
@@ -56,6 +56,15 @@ pub trait JobSink<Cause = BadRecord> {
     ///
     /// Called after the claim, if the job has never started and the sink has no positions. So none of those rows is the job's own.
     fn check_empty(&mut self) -> impl Future<Output = Result<(), Self::Error>> {
+        async { Ok(()) }
+    }
+
+    /// Called before the first record, with the positions at which this start continues.
+    fn resume(
+        &mut self,
+        _topics: &BTreeMap<Str, LogTopic>,
+        _positions: &PartitionOffsets,
+    ) -> impl Future<Output = Result<(), JobError>> {
         async { Ok(()) }
     }
 

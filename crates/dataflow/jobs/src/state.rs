@@ -11,6 +11,7 @@ pub(crate) mod lines;
 pub(crate) mod overlay;
 pub(crate) mod packed;
 pub(crate) mod small;
+pub(crate) mod versions;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

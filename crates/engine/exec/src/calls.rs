@@ -152,6 +152,10 @@ impl Body for Calling<'_> {
         self.view.same_partitions()
     }
 
+    fn keeps_keys_in_place(&self) -> bool {
+        self.view.keeps_keys_in_place()
+    }
+
     async fn prepare(&mut self, records: &RecordList) -> Result<(), JobError> {
         let Services {
             job,

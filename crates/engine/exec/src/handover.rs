@@ -16,6 +16,7 @@ use mainstem_jobs::limits::TRANSACTION_TIME;
 use mainstem_jobs::{Job, JobCheckpoint, LogTopic, body_key, new_side_topic, new_state_topic};
 use mainstem_protocol::Str;
 use mainstem_protocol::dead_letter::{JOB, TOPIC};
+use mainstem_protocol::hash::partition_of_key;
 use mainstem_views::pipeline::StagePipeline;
 
 use crate::limits::{HANDOVER_BYTES, HANDOVER_TIME};
@@ -206,15 +207,20 @@ impl WriterClaim {
         {
             topics::wait_until_visible(&cluster, topic).await?;
         }
-        if !self.copy_state((&state, &own_state), what).await? {
+        let Some(old) = self.copy_state((&state, &own_state), what).await? else {
             return Ok(());
-        }
+        };
         if cluster.find_topic(&rows).await?.is_none() {
             return Err(HandoverError::Gone { topic: rows });
         }
         match what.has_keys {
             _ if rows == own_rows => {}
-            true => self.make_equal((&rows, &own_rows), |_| true).await?,
+            true => {
+                let own = cluster.find_lineage(&own_rows).await?;
+                let spread = own.and_then(|it| old.spread(&it.id));
+                self.make_equal((&rows, &own_rows), spread, |_| true)
+                    .await?;
+            }
             false => self.append((&rows, &own_rows), what).await?,
         }
         for (from, to) in sides.iter().zip(&own_sides) {
@@ -226,12 +232,12 @@ impl WriterClaim {
         Ok(())
     }
 
-    /// Returns false if an earlier attempt was committed.
+    /// Returns the checkpoint that it has replaced. `None` if an earlier attempt was committed.
     async fn copy_state(
         &mut self,
         (from, to): (&Str, &Str),
         what: &ViewHandover<'_>,
-    ) -> Result<bool> {
+    ) -> Result<Option<JobCheckpoint>> {
         let (mut old, mut new) = (JobCheckpoint::default(), JobCheckpoint::default());
         let mut stale = std::collections::BTreeSet::new();
         let mut reader = read(&self.cluster, to).await?;
@@ -243,14 +249,15 @@ impl WriterClaim {
             }
         }
         if old.are_from(what.number) {
-            return Ok(false);
+            return Ok(None);
         }
         // The comparison passes the records of `from` in order, so this ends with the newest entries.
         let is_body = |record: &Record| match record.topic == *from {
             true => !new.load(key_of(record), record.value.as_deref()),
             false => !stale.contains(key_of(record)),
         };
-        self.make_equal((from, to), is_body).await?;
+        self.make_equal((from, to), None, is_body).await?;
+        new.take_spread(&old);
         let mut copies = BTreeMap::new();
         for (input, copy) in what.inputs {
             copies.insert(input.clone(), ends_of(&self.cluster, copy).await?);
@@ -264,13 +271,16 @@ impl WriterClaim {
         let entries = entries.chain(stale.iter().map(|key| (key, None)));
         let records = entries.map(|(key, value)| NewRecord::new(to, Some(key), value));
         self.writer.append_all(&Vec::from_iter(records)).await?;
-        Ok(true)
+        Ok(Some(old))
     }
 
     /// Writes the records that give `to` the keys and values of `from`. It ignores the records that don't count.
+    ///
+    /// With `spread`, only so many partitions of `to` get keys.
     async fn make_equal(
         &mut self,
         (from, to): (&Str, &Str),
+        spread: Option<u32>,
         mut counts: impl FnMut(&Record) -> bool,
     ) -> Result<()> {
         let (cluster, hasher) = (self.cluster.clone(), RandomState::new());
@@ -294,6 +304,7 @@ impl WriterClaim {
                     })
                 };
                 let news = records.iter().filter(is_news).map(|record| NewRecord {
+                    partition: spread.map(|it| partition_of_key(key_of(record), it).cast_signed()),
                     timestamp: record.timestamp,
                     ..NewRecord::new(to, record.key.as_deref(), record.value.as_deref())
                 });
@@ -400,12 +411,13 @@ async fn next(reader: &mut Option<TopicReader>) -> Result<Option<Vec<Record>>> {
 }
 
 async fn ends_of(cluster: &Cluster, topic: &Str) -> Result<LogTopic> {
-    let id = topics::find(cluster, topic).await?.id;
+    let found = topics::find(cluster, topic).await?;
     let places = topics::places(cluster, topic).await?;
     let ends = cluster.offsets(&places, OffsetSpec::Latest).await?;
     Ok(LogTopic {
         name: topic.clone(),
-        id: id.into(),
+        growths: found.growths(),
+        id: found.id.into(),
         partitions: ends
             .into_iter()
             .map(|((_, at), end)| (at, 0..end))

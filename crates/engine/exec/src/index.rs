@@ -120,7 +120,7 @@ impl Index {
         first: PartitionOffsets,
         (reserved, descriptors): (MemoryReservation, Descriptors),
     ) -> Self {
-        let rows = IndexRows::new(Str::from(&origin.schema.topic), first);
+        let rows = IndexRows::new(&origin.schema, first);
         Self {
             origin,
             rows: Mutex::new(Some(rows)),
@@ -241,15 +241,21 @@ impl Index {
     /// The declared columns of the row with this key, at the cut or at a later epoch. They are empty if there is no such row. `None` if the
     /// index has ended, or if its undo log is too short.
     pub fn get(&self, key: &[u8], cut: &TopicEnd) -> Result<Option<Vec<ArrayRef>>> {
+        self.get_at(key, |positions| cut.advanced(positions))
+    }
+
+    /// `choose` gets the positions of the index. Without a choice, those are the ends.
+    fn get_at(
+        &self,
+        key: &[u8],
+        choose: impl FnOnce(&PartitionOffsets) -> Option<PartitionOffsets>,
+    ) -> Result<Option<Vec<ArrayRef>>> {
         let ends = match &*self.progress.borrow() {
-            Ok(positions) => cut.advanced(positions),
+            Ok(positions) => choose(positions).unwrap_or_else(|| positions.clone()),
             Err(_) => return Ok(None),
         };
-        let stored = match (&*lock(&self.rows), ends) {
-            (Some(rows), None) => rows.newest.get_before(key).map(|it| [key, it].concat()),
-            (Some(rows), Some(ends)) if rows.has(&ends) => {
-                rows.get(key, &ends).map(|it| [key, it].concat())
-            }
+        let stored = match &*lock(&self.rows) {
+            Some(rows) if rows.has(&ends) => rows.get(key, &ends).map(|it| [key, it].concat()),
             _ => return Ok(None),
         };
         columns(self.schema(), stored.as_deref().as_slice()).map(Some)

@@ -11,6 +11,7 @@ mod records;
 mod server;
 #[cfg(test)]
 mod tests;
+mod versions;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -334,6 +335,7 @@ impl SinkJob {
             ..mainstem_jobs::Job::new(&self.name, &[&self.from.topic])
         };
         let mut log = host.log(|all| all.working_for(&owner, job_grants(&job)));
+        let connections = log.connections().clone();
         if let Target::Other(plan) = &self.target {
             let to = Connection {
                 id: job.id(),
@@ -345,10 +347,10 @@ impl SinkJob {
                 registry: &registry,
                 files: &files,
             };
-            let sink = || Connected::new(&to, self.decoder());
+            let versions = || versions::SinkVersions::new(&self, (&connections, &registry));
+            let sink = || Connected::new(&to, self.decoder(), versions());
             return mainstem_jobs::run_sink(&mut log, &job, sink, &status).await;
         }
-        let connections = log.connections().clone();
         let sink = || Direct::new(&self, (&connections, &registry), &files);
         mainstem_jobs::run_sink(&mut log, &job, sink, &status).await
     }

@@ -385,12 +385,13 @@ async fn find(
     let places = Vec::from_iter(places);
     let stable = cluster.offsets(&places, OffsetSpec::LastStable).await?;
     let topics = found.into_iter().map(|topic| {
-        let name = Str::from(topic.name);
+        let (growths, name) = (topic.growths(), Str::from(topic.name));
         let range = |index| 0..stable.get(&(name.clone(), index)).copied().unwrap_or(0);
         let partitions = topic.partitions.iter();
         LogTopic {
             partitions: partitions.map(|it| (it.index, range(it.index))).collect(),
             id: Str::from(topic.id),
+            growths,
             name,
         }
     });

@@ -1,6 +1,7 @@
 //! The computation of a view: records in, records out.
 
 mod lost_columns;
+mod newest;
 mod origins;
 mod read;
 mod tap;
@@ -76,6 +77,8 @@ pub struct ViewBody {
     /// The columns of the result.
     columns: SchemaRef,
     key: Vec<usize>,
+    /// True if its result is a table that nobody else writes.
+    owns_rows: bool,
     /// See [`ViewPlan::missing_key`].
     pub missing_key: Option<SqlError>,
     /// The source whose partitions the result keeps.
@@ -176,6 +179,7 @@ impl ViewBody {
             tap,
             columns: arrow(&schema.columns),
             key: primary_key,
+            owns_rows: !is_source,
             missing_key,
             follows,
             explained,
@@ -215,8 +219,7 @@ impl ViewBody {
 
     /// Sets the columns that become the record key, in place of those that identify a row. The key then decides the partition.
     pub fn set_key(&mut self, columns: Vec<usize>) {
-        self.key = columns;
-        self.follows = None;
+        (self.key, self.follows, self.owns_rows) = (columns, None, false);
     }
 
     /// Lets it wait for the jobs that compute its inputs. `upstream` has them for each topic, those first that write what others read.
@@ -415,6 +418,10 @@ impl Body for ViewBody {
         })
     }
 
+    fn keeps_keys_in_place(&self) -> bool {
+        self.owns_rows
+    }
+
     async fn prepare(&mut self, records: &RecordList) -> Result<(), JobError> {
         self.resolve_schemas(records).await.map_err(job_error)
     }
@@ -437,7 +444,8 @@ impl Body for ViewBody {
             Some(only) if self.begin_truncate(&only, state) => RecordList::EMPTY,
             _ => records,
         };
-        let inputs = self.decode(records, state.threads, clock, output)?;
+        let mut inputs = self.decode(records, state.threads, clock, output)?;
+        self.keep_newest(records, &mut inputs, state)?;
         self.check_columns(state)?;
         let clocks = self.advance(records, clock);
         // Readers reject an event time that is long after the timestamp of its record.

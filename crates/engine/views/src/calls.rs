@@ -204,6 +204,7 @@ impl ScalarUDFImpl for LookUp {
             topic: "".into(),
             partition: 0,
             offset: 0,
+            growths: 0,
             timestamp: 0,
             key: None,
             value: None,

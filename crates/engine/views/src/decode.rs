@@ -381,7 +381,7 @@ impl RowDecoder {
     fn watch_row(&mut self, values: &[ScalarValue<'_>], record: &BorrowedRecord<'_>) {
         // For another key, the follower has a doubt of its own.
         if self.schema.is_table() && !self.follower.has_other_key() {
-            self.watch.note_row(&self.schema, values, record.partition);
+            self.watch.note_row(&self.schema, values, record);
         }
     }
 

@@ -11,9 +11,11 @@ use datafusion::arrow::row::{OwnedRow, RowConverter, SortField};
 use datafusion::common::Result;
 use datafusion::execution::DiskManager;
 use mainstem_client::Record;
+use mainstem_jobs::RecordVersion;
 
 use self::parts::Parts;
 use crate::decode::{DecodeErrorCause, RowDecoder};
+use crate::newest::NewestVersions;
 use mainstem_dialect::limits::{BATCH_ROWS, SLICE_BYTES};
 use mainstem_dialect::memory::batch_bytes;
 use mainstem_rows::schema::TopicSchema;
@@ -27,6 +29,9 @@ type At = (usize, usize);
 /// Collects the latest rows. The whole table is in memory, unless it is spilled.
 pub struct LatestRows {
     decoder: RowDecoder,
+    /// Those of the decoder's rows.
+    versions: Vec<RecordVersion>,
+    newest: NewestVersions,
     primary_key: Vec<usize>,
     converter: RowConverter,
     batches: Vec<RecordBatch>,
@@ -57,6 +62,8 @@ impl LatestRows {
             converter: RowConverter::new(fields.collect())?,
             primary_key: schema.primary_key.clone(),
             decoder,
+            versions: Vec::new(),
+            newest: NewestVersions::new(schema),
             batches: Vec::new(),
             stored: 0,
             stored_bytes: 0,
@@ -74,6 +81,7 @@ impl LatestRows {
     pub fn bytes(&self) -> usize {
         2 * (self.stored_bytes + self.pending_bytes)
             + self.rows.capacity() * size_of::<(OwnedRow, At)>()
+            + self.newest.memory()
     }
 
     /// The number of rows in memory.
@@ -85,11 +93,14 @@ impl LatestRows {
     pub fn push(&mut self, record: &Record) -> Result<Result<(), DecodeErrorCause>> {
         if self.decoder.empties_table(&record.borrowed()) {
             self.decoder.finish()?;
+            self.versions.clear();
             (self.batches, self.rows, self.spilled) = Default::default();
             (self.stored, self.stored_bytes, self.pending_bytes) = (0, 0, 0);
             return Ok(Ok(()));
         }
         let pushed = self.decoder.push(record);
+        let version = RecordVersion::of(&record.borrowed());
+        self.versions.resize(self.decoder.rows(), version);
         self.pending_bytes += record_bytes(record);
         if self.decoder.rows() >= BATCH_ROWS || self.pending_bytes >= SLICE_BYTES {
             self.close_batch()?;
@@ -132,6 +143,9 @@ impl LatestRows {
 
     fn close_batch(&mut self) -> Result<()> {
         let changes = self.decoder.finish()?;
+        let newest = (self.newest).choose(&changes.rows, self.versions.iter().copied())?;
+        let changes = newest.of(changes)?;
+        self.versions.clear();
         self.pending_bytes = 0;
         self.apply(changes.rows, &changes.deleted)
     }

@@ -8,6 +8,7 @@ pub mod calls;
 pub mod decode;
 pub mod latest;
 pub mod limits;
+pub mod newest;
 mod pieces;
 pub mod pipeline;
 pub mod planned;

@@ -68,6 +68,8 @@ pub struct PartitionDetail {
     pub index: i32,
     /// Who leads.
     pub leader: i32,
+    /// -1 if the broker doesn't tell it.
+    pub leader_epoch: i32,
     /// Who holds it.
     pub replicas: Vec<i32>,
     /// Who is in sync.
@@ -118,6 +120,14 @@ pub(crate) fn check(
     }
 }
 
+impl TopicDetail {
+    /// How often it has got more partitions. See [`crate::Record::growths`].
+    pub fn growths(&self) -> u16 {
+        let epochs = self.partitions.iter().map(|it| it.leader_epoch);
+        epochs.max().map_or(0, mainstem_protocol::batch::growths_of)
+    }
+}
+
 fn detail(topic: MetadataResponseTopic) -> TopicDetail {
     let partitions = topic.partitions.into_iter();
     TopicDetail {
@@ -128,6 +138,7 @@ fn detail(topic: MetadataResponseTopic) -> TopicDetail {
             .map(|partition| PartitionDetail {
                 index: partition.partition_index,
                 leader: partition.leader_id,
+                leader_epoch: partition.leader_epoch,
                 replicas: partition.replica_nodes,
                 isr: partition.isr_nodes,
             })

@@ -75,6 +75,9 @@ pub struct SourceTopic {
     /// `None` if the source has no topic ids.
     pub lineage: Option<String>,
     pub partitions: i32,
+    /// How often it has got more partitions.
+    #[serde(default)]
+    pub growths: u16,
     /// The properties to set.
     pub properties: BTreeMap<String, String>,
 }

@@ -25,6 +25,7 @@ mod check;
 mod check_records;
 mod control;
 mod error;
+mod growths;
 mod header;
 mod record;
 mod retain;
@@ -39,6 +40,7 @@ pub use control::{
     ControlKind, SEAL_OFFSETS, control_batch, control_kind, mirror_seal, seal, transaction_marker,
 };
 pub use error::BatchError;
+pub use growths::{first_epoch_after, growths_of};
 pub use header::{
     Attributes, BatchHeader, HEADER_BYTES, LOG_OVERHEAD_BYTES, NO_SEQUENCE, TimestampType,
     add_sequence, says_transactional,

@@ -1,5 +1,6 @@
 //! A query reads only what it needs, and neither that nor a cache changes its answer.
 
+mod growth;
 mod lakes;
 mod lookups;
 

@@ -38,6 +38,7 @@ fn record(topic: &str, offset: i64, id: i64, fields: &str) -> Record {
         topic: topic.into(),
         partition: 0,
         offset,
+        growths: 0,
         timestamp: offset,
         key: Some(Bytes::from(id.to_string())),
         value: Some(Bytes::from(format!(r#"{{"order_id":{id},{fields}}}"#))),

@@ -45,6 +45,7 @@ fn records_are_printed_in_the_given_layout() {
         topic: Str::from("t"),
         partition: 2,
         offset: 7,
+        growths: 0,
         timestamp: 1_700_000_000_000,
         key: Some(Bytes::from_static(b"key")),
         value: Some(Bytes::from_static(b"50%\\n")),

@@ -120,6 +120,17 @@ impl WriteBuffer {
         })
     }
 
+    /// Gives each record with a key its partition among the first `count`.
+    pub(crate) fn spread(&mut self, count: u32) {
+        for block in &mut self.blocks {
+            for entry in &mut block.entries {
+                let key = entry.record(&block.topic, &block.bytes).key;
+                let hashed = || key.map(|key| partition_of_key(key, count).cast_signed());
+                entry.partition = entry.partition.or_else(hashed);
+            }
+        }
+    }
+
     /// Takes the records, and chooses their partitions as a producer does. Returns them as a consumer gets them, but without offsets.
     ///
     /// Records without a key go to the partition that `turn` picks. `None` if one is for another topic, or names a partition beyond `count`.
@@ -153,6 +164,7 @@ impl WriteBuffer {
                     topic,
                     partition: new.partition.expect("it was just chosen"),
                     offset: 0,
+                    growths: 0,
                     timestamp: new.timestamp,
                     key: new.key,
                     value: new.value,

@@ -259,11 +259,12 @@ impl JobLog for ClusterLog {
         let cluster = &self.claimed().cluster;
         let (mut all, mut places) = (BTreeMap::new(), Vec::new());
         for found in cluster.find_lineages(topics).await? {
-            let name = Str::from(found.name);
+            let (growths, name) = (found.growths(), Str::from(found.name));
             places.extend(found.partitions.iter().map(|it| (name.clone(), it.index)));
             let topic = LogTopic {
                 name: name.clone(),
                 id: Str::from(found.id),
+                growths,
                 partitions: BTreeMap::new(),
             };
             all.insert(name, topic);

@@ -203,6 +203,7 @@ impl JobLog for MemoryClient {
                 let topic = LogTopic {
                     name: name.clone(),
                     id: Str::from(found.id.to_string()),
+                    growths: found.growths,
                     partitions: partitions
                         .map(|(index, partition)| (index, partition.start()..partition.end()))
                         .collect(),

@@ -38,7 +38,11 @@ impl<B: Body> Query<B> {
             }
             session.state_store.keep_doubts(&output.stored_doubts);
             let written = output.count();
-            log.set_results(output.take_results());
+            let mut results = output.take_results();
+            if let Some(count) = self.spread {
+                results.spread(count);
+            }
+            log.set_results(results);
             session.write(log, &output, unprocessed).await?;
             let open = OpenCommit {
                 computed: (output, reserved),

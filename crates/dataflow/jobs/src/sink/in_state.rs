@@ -88,7 +88,9 @@ impl<L: JobLog, S: JobSink> Work<L> for Start<'_, S> {
         session: &mut Session<'_>,
         intake: Intake<'_>,
     ) -> Result<(), JobError> {
-        let status = session.status;
+        let (status, inputs) = (session.status, &session.inputs);
+        let resumed = self.sink.resume(inputs.topics(), inputs.positions());
+        status.unless_stopped(resumed).await.transpose()?;
         let book = InState {
             session,
             has_positions: self.sink.keeps() == StoredWithRows::Nothing,

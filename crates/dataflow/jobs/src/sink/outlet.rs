@@ -188,6 +188,7 @@ impl Outlet {
                 topic: Str::from(&*partition.topic),
                 partition: partition.index,
                 offset,
+                growths: 0,
                 timestamp: -1,
                 key: None,
                 value: None,

@@ -7,6 +7,7 @@ mod local;
 mod marker;
 pub(crate) mod moved;
 mod snapshot;
+mod spread;
 mod taken;
 
 use std::collections::BTreeMap;

@@ -43,6 +43,10 @@ impl Body for View {
         Some(self.0.into())
     }
 
+    fn keeps_keys_in_place(&self) -> bool {
+        true
+    }
+
     fn step(
         &mut self,
         records: &RecordList,

@@ -7,6 +7,7 @@ mod crashes;
 mod cuts;
 mod disk;
 mod groups;
+mod growth;
 mod held;
 mod inputs;
 mod large;

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use datafusion::arrow::error::ArrowError;
 use futures::FutureExt;
 use mainstem_client::{Cluster, ClusterOptions, OffsetSpec, Record};
-use mainstem_jobs::PartitionOffsets;
 use mainstem_jobs::background::{Priority, Runtimes};
+use mainstem_jobs::{PartitionOffsets, RecordVersion};
 use mainstem_registry::Registry;
 use mainstem_rows::codec::RowWriter;
 use mainstem_stdx::lock;
@@ -155,7 +155,10 @@ fn apply(index: &Index, decoder: &mut RowDecoder, records: &[Record]) -> Result<
         } else if let Err(cause) = decoder.push(record) {
             index.broken.note(&schema.topic, cause, place);
         }
-        places.resize(decoder.rows(), place);
+        places.resize(
+            decoder.rows(),
+            (place, RecordVersion::of(&record.borrowed())),
+        );
     }
     store(index, decoder, places)
 }
@@ -164,7 +167,7 @@ fn apply(index: &Index, decoder: &mut RowDecoder, records: &[Record]) -> Result<
 fn store(
     index: &Index,
     decoder: &mut RowDecoder,
-    places: Vec<RecordPlace>,
+    places: Vec<(RecordPlace, RecordVersion)>,
 ) -> Result<(), ArrowError> {
     let (schema, changes) = (index.schema(), decoder.finish()?);
     let column = |at: usize| changes.rows.column(at);
@@ -172,14 +175,19 @@ fn store(
     let values = RowWriter::new(other_columns(schema).map(column))?;
     let (mut key, mut value, now) = (Vec::new(), Vec::new(), Instant::now());
     change(index, |rows| {
-        for (row, place) in places.into_iter().enumerate() {
+        let newest = (rows.versions).choose(&changes.rows, places.iter().map(|it| it.1))?;
+        for (row, (place, _)) in places.into_iter().enumerate() {
             key.clear();
             value.clear();
             keys.write(row, &mut key);
             values.write(row, &mut value);
             let value = (!changes.deleted.value(row)).then_some(&value[..]);
-            rows.set(&key, value, (place, now));
+            match newest.has(row) {
+                true => rows.set(&key, value, (place, now)),
+                false => rows.forget_changes(&key),
+            }
         }
-    });
-    Ok(())
+        Ok(())
+    })
+    .unwrap_or(Ok(()))
 }

@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 
 use mainstem_jobs::{JobState, PartitionOffsets, SmallBytes};
 use mainstem_protocol::Str;
+use mainstem_rows::schema::TopicSchema;
 use mainstem_views::broken::RecordPlace;
+use mainstem_views::newest::NewestVersions;
 
 use crate::snapshot::{covers, raise};
 
@@ -21,6 +23,7 @@ pub(super) struct IndexRows {
     topic: Str,
     /// A value has the columns that aren't in the key.
     pub(super) newest: JobState,
+    pub(super) versions: NewestVersions,
     /// By key, and then in the order of the changes.
     undos: BTreeMap<(SmallBytes, u64), Undo>,
     /// Their keys, oldest first.
@@ -32,9 +35,10 @@ pub(super) struct IndexRows {
 }
 
 impl IndexRows {
-    pub(super) fn new(topic: Str, horizon: PartitionOffsets) -> Self {
+    pub(super) fn new(table: &TopicSchema, horizon: PartitionOffsets) -> Self {
         Self {
-            topic,
+            topic: Str::from(&table.topic),
+            versions: NewestVersions::new(table),
             newest: JobState::default(),
             undos: BTreeMap::new(),
             order: VecDeque::new(),
@@ -45,7 +49,7 @@ impl IndexRows {
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.newest.memory() + self.undo_bytes
+        self.newest.memory() + self.versions.memory() + self.undo_bytes
     }
 
     pub(super) fn set(
@@ -61,8 +65,22 @@ impl IndexRows {
             self.undo_bytes += size(key, &undo);
             self.order.push_back((id.clone(), now));
             self.undos.insert(id, undo);
+        } else {
+            self.forget_changes(key);
         }
         self.newest.load(key, value);
+    }
+
+    /// Refuses the ends before the last change of a key. Call it for a record of that key that the undo log doesn't get.
+    pub(super) fn forget_changes(&mut self, key: &[u8]) {
+        if self.undos.is_empty() {
+            return;
+        }
+        let id = |change| (SmallBytes::new(key), change);
+        for (_, Undo { place, .. }) in self.undos.range(id(0)..id(u64::MAX)) {
+            let end = (self.horizon.entry((self.topic.clone(), place.partition))).or_default();
+            *end = (*end).max(place.offset + 1);
+        }
     }
 
     /// Deletes all rows.

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mainstem_client::Record;
-use mainstem_jobs::{InputPosition, JobError, LogTopic, Outlet, Refused, StoredWithRows};
+use mainstem_jobs::{
+    InputPosition, JobError, LogTopic, Outlet, PartitionOffsets, Refused, StoredWithRows,
+};
 use mainstem_plugin::{self as plugin, Connector, Context, Direction, Error};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
@@ -15,6 +17,7 @@ use mainstem_views::registry::job_error;
 
 use super::plan::{Plan, System, renamed};
 use super::records::Records;
+use super::versions::SinkVersions;
 use crate::limits::SINK_CAUSE_CHARS;
 
 /// What stays the same between the starts.
@@ -33,16 +36,22 @@ pub(super) struct Connection<'a> {
 pub(super) struct Connected<'a> {
     to: &'a Connection<'a>,
     decoder: RowDecoder,
+    versions: Option<SinkVersions<'a>>,
     secrets: Secrets,
     /// `None` before the claim.
     outlet: Option<Outlet>,
 }
 
 impl<'a> Connected<'a> {
-    pub(super) fn new(to: &'a Connection<'a>, decoder: RowDecoder) -> Self {
+    pub(super) fn new(
+        to: &'a Connection<'a>,
+        decoder: RowDecoder,
+        versions: Option<SinkVersions<'a>>,
+    ) -> Self {
         Self {
             to,
             decoder,
+            versions,
             secrets: Secrets::default(),
             outlet: None,
         }
@@ -139,6 +148,17 @@ impl mainstem_jobs::JobSink for Connected<'_> {
         Err(self.without_secrets(error))
     }
 
+    async fn resume(
+        &mut self,
+        topics: &BTreeMap<Str, LogTopic>,
+        positions: &PartitionOffsets,
+    ) -> Result<(), JobError> {
+        match &mut self.versions {
+            Some(versions) => versions.resume(topics, positions).await,
+            None => Ok(()),
+        }
+    }
+
     async fn prepare(&mut self, records: &[Record]) -> Result<(), JobError> {
         let prepared = self.decoder.prepare(self.to.registry, records).await;
         prepared.map_err(job_error)
@@ -152,7 +172,13 @@ impl mainstem_jobs::JobSink for Connected<'_> {
                 Err(cause) => rejected.push((at, cause.into())),
             }
         }
-        let changes = self.decoder.finish().map_err(Error::fatal)?;
+        let mut changes = self.decoder.finish().map_err(Error::fatal)?;
+        if let Some(versions) = &mut self.versions {
+            let newest = versions.choose(&changes.rows, rows.iter().map(|it| it.1));
+            let newest = newest.map_err(Error::fatal)?;
+            newest.retain(&mut rows);
+            changes = newest.of(changes).map_err(Error::fatal)?;
+        }
         for (row, (at, record)) in rows.into_iter().enumerate() {
             let row = self.to.records.record(&changes, row);
             if let Err(cause) = row.and_then(|row| self.put(record, row)) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use datafusion::arrow::array::{AsArray, BooleanArray};
 use datafusion::arrow::compute::{filter, filter_record_batch};
 use mainstem_client::{Record, SharedConnections};
-use mainstem_jobs::{InputPosition, JobError, LogTopic, Partitions, Refused};
+use mainstem_jobs::{InputPosition, JobError, LogTopic, PartitionOffsets, Partitions, Refused};
 use mainstem_plugin::BadRecord;
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
@@ -16,6 +16,7 @@ use mainstem_views::decode::RowDecoder;
 use mainstem_views::limits::BATCH_BYTES;
 use mainstem_views::registry::job_error;
 
+use super::versions::SinkVersions;
 use super::{SinkJob, last_records, warning};
 use crate::limits::{REFILL_BYTES_MAX, REFILL_ROWS_MAX, SINK_ROWS_MAX};
 
@@ -25,6 +26,7 @@ pub(super) struct Direct<'a> {
     registry: &'a Registry,
     files: &'a Files,
     decoder: RowDecoder,
+    versions: Option<SinkVersions<'a>>,
     /// The records of the rows that aren't stored yet.
     records: Vec<Record>,
     /// The rows of a commit that was refused.
@@ -48,6 +50,7 @@ impl<'a> Direct<'a> {
             registry,
             files,
             decoder: job.decoder(),
+            versions: SinkVersions::new(job, (connections, registry)),
             records: Vec::new(),
             changes: None,
             is_truncated: false,
@@ -84,7 +87,15 @@ impl<'a> Direct<'a> {
         }
         let changes = match self.changes.take() {
             Some(changes) => changes,
-            None => self.job.visible(self.decoder.finish()?)?,
+            None => {
+                let mut changes = self.decoder.finish()?;
+                if let Some(versions) = &mut self.versions {
+                    let newest = versions.choose(&changes.rows, self.records.iter())?;
+                    newest.retain(&mut self.records);
+                    changes = newest.of(changes)?;
+                }
+                self.job.visible(changes)?
+            }
         };
         let stored = match positions.map(|it| self.partitions.to_sink(it)) {
             Some(positions) => target.commit(&changes, &positions).await,
@@ -162,6 +173,17 @@ impl mainstem_jobs::JobSink for Direct<'_> {
         match &mut self.target {
             Some(target) if !self.job.keeps_rows => target.check_first_copy().await,
             _ => Ok(()),
+        }
+    }
+
+    async fn resume(
+        &mut self,
+        topics: &BTreeMap<Str, LogTopic>,
+        positions: &PartitionOffsets,
+    ) -> Result<(), JobError> {
+        match &mut self.versions {
+            Some(versions) => versions.resume(topics, positions).await,
+            None => Ok(()),
         }
     }
 

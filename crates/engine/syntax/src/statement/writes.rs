@@ -66,7 +66,7 @@ pub(super) fn delete(input: &mut Input<'_>) -> Result<Statement, SqlError> {
             return Err(input.unexpected("WHERE after the alias").at(alias.place));
         }
         rows = generated(&format!(
-            "SELECT *, _key, _partition FROM {} AS {}",
+            "SELECT *, _key, _partition, _offset FROM {} AS {}",
             quoted(&from.text),
             quoted(&alias.text)
         ))?;
@@ -140,7 +140,7 @@ pub(super) fn truncate(input: &mut Input<'_>) -> Result<Statement, SqlError> {
 
 fn all_rows(from: &Name) -> Result<Box<Query>, SqlError> {
     generated(&format!(
-        "SELECT *, _key, _partition FROM {}",
+        "SELECT *, _key, _partition, _offset FROM {}",
         quoted(&from.text)
     ))
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use datafusion::common::HashMap;
 use datafusion::common::hash_utils::RandomState;
+use mainstem_client::BorrowedRecord;
 use mainstem_rows::schema::TopicSchema;
 
 use super::keys;
@@ -102,14 +103,25 @@ impl KeyWatch {
         &mut self,
         topic: &TopicSchema,
         row: &[ScalarValue<'_>],
-        partition: i32,
+        record: &BorrowedRecord<'_>,
     ) {
-        self.note_place(hash(topic, row), partition);
+        self.note_record(hash(topic, row), record);
     }
 
     /// The same with the values of its primary key.
-    pub(super) fn note_primary_key(&mut self, key: &[ScalarValue<'_>], partition: i32) {
-        self.note_place(hash_all(&mut key.iter()), partition);
+    pub(super) fn note_primary_key(
+        &mut self,
+        key: &[ScalarValue<'_>],
+        record: &BorrowedRecord<'_>,
+    ) {
+        self.note_record(hash_all(&mut key.iter()), record);
+    }
+
+    /// A record key may move when partitions are added. Readers then take the newest version.
+    fn note_record(&mut self, key: u64, record: &BorrowedRecord<'_>) {
+        if record.growths == 0 || record.key.is_none() {
+            self.note_place(key, record.partition);
+        }
     }
 
     /// Adds what a copy has found in other records.
@@ -145,7 +157,7 @@ impl KeyWatch {
         }
         if self.is_split {
             doubts.push(format!(
-                "records of one row are in several partitions of topic {topic}, so an old one can win; write the rows to a new topic, with the primary key as the record key, and add no partitions"
+                "records of one row are in several partitions of topic {topic}, so an old one can win; write the rows to a new topic, with the primary key as the record key"
             ));
         }
         doubts

@@ -40,6 +40,7 @@ pub(crate) fn record(offset: i64, value: &str) -> Record {
         topic: "t".into(),
         partition: 0,
         offset,
+        growths: 0,
         timestamp: 0,
         key: Some(Bytes::from_static(b"\xff\x01")),
         value: Some(Bytes::copy_from_slice(value.as_bytes())),

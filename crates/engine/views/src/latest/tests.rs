@@ -13,6 +13,7 @@ fn record(offset: i64, id: i64) -> Record {
         topic: "t".into(),
         partition: 0,
         offset,
+        growths: 0,
         timestamp: 0,
         key: None,
         value: Some(Bytes::from(format!("{{\"id\":{id}}}"))),

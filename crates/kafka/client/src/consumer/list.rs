@@ -217,6 +217,7 @@ mod tests {
             topic: Str::from(if at == 7 { "other" } else { "orders" }),
             partition: (at / 5 % 2) as i32,
             offset: 2 * at,
+            growths: 0,
             timestamp: 100 - at,
             key: part(at),
             value: part(at / 3),

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use mainstem_protocol::Str;
-use mainstem_protocol::batch::{BatchError, Records};
+use mainstem_protocol::batch::{BatchError, Records, growths_of};
 use mainstem_protocol::compress::CompressError;
 
 use super::record::Header;
@@ -20,6 +20,8 @@ pub struct PackedRecords {
     entries: Vec<Entry>,
     /// Only for the records that have some.
     headers: Vec<Vec<Header>>,
+    /// The indexes at which [`Record::growths`] changes, with its new value. Empty for a topic that never grew.
+    growths: Vec<(usize, u16)>,
     /// The sum of [`BorrowedRecord::memory`].
     pub(super) memory: usize,
 }
@@ -70,6 +72,7 @@ impl PackedRecords {
             buffers: Vec::new(),
             entries: Vec::with_capacity(count),
             headers: Vec::new(),
+            growths: Vec::new(),
             memory: 0,
         }
     }
@@ -90,6 +93,9 @@ impl PackedRecords {
             headers = self.headers.len() as u32;
             self.headers.push(record.headers.to_vec());
         }
+        if record.growths != self.growths_at(self.count()) {
+            self.growths.push((self.count(), record.growths));
+        }
         self.memory += record.memory();
         self.entries.push(Entry {
             offset: record.offset,
@@ -109,6 +115,7 @@ impl PackedRecords {
         limit_bytes: usize,
     ) -> Result<(), BatchError> {
         let (topic, mut headers, mut used) = (self.place.0.clone(), Vec::new(), 0);
+        let growths = growths_of(batch.header().leader_epoch);
         for record in batch.iter() {
             let record = record?;
             if !offsets.contains(&record.offset) {
@@ -130,6 +137,7 @@ impl PackedRecords {
                 topic: &topic,
                 partition: self.place.1,
                 offset: record.offset,
+                growths,
                 timestamp: record.timestamp,
                 key: record.key,
                 value: record.value,
@@ -145,8 +153,15 @@ impl PackedRecords {
         self.entries.len()
     }
 
-    /// Gives the records consecutive offsets.
-    pub fn set_offsets(&mut self, first: i64) {
+    #[inline]
+    fn growths_at(&self, at: usize) -> u16 {
+        let change = self.growths.iter().rfind(|it| it.0 <= at);
+        change.map_or(0, |it| it.1)
+    }
+
+    /// Gives the records what a leader would: consecutive offsets, and [`Record::growths`].
+    pub fn set_offsets(&mut self, first: i64, growths: u16) {
+        self.growths = Vec::from_iter((growths > 0).then_some((0, growths)));
         for (entry, offset) in self.entries.iter_mut().zip(first..) {
             entry.offset = offset;
         }
@@ -155,6 +170,7 @@ impl PackedRecords {
     pub(super) fn truncate(&mut self, count: usize) {
         self.memory -= self.memory_of(count..self.count());
         self.entries.truncate(count);
+        self.growths.retain(|it| it.0 < count);
     }
 
     pub(super) fn memory_of(&self, indexes: Range<usize>) -> usize {
@@ -182,6 +198,7 @@ impl PackedRecords {
             topic: &self.place.0,
             partition: self.place.1,
             offset: entry.offset,
+            growths: self.growths_at(at),
             timestamp: entry.timestamp,
             key: entry.key.within(buffer),
             value: entry.value.within(buffer),
@@ -202,6 +219,7 @@ impl PackedRecords {
             topic: record.topic.clone(),
             partition: record.partition,
             offset: record.offset,
+            growths: record.growths,
             timestamp: record.timestamp,
             key: record.key.map(|it| buffer.slice_ref(it)),
             value: record.value.map(|it| buffer.slice_ref(it)),

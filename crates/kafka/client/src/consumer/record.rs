@@ -15,6 +15,8 @@ pub struct Record {
     pub partition: i32,
     /// Offset.
     pub offset: i64,
+    /// How often its topic had got more partitions when it was appended. See [`mainstem_protocol::batch::growths_of`].
+    pub growths: u16,
     /// Timestamp in milliseconds.
     pub timestamp: i64,
     /// Key.
@@ -34,6 +36,8 @@ pub struct BorrowedRecord<'a> {
     pub partition: i32,
     /// Offset.
     pub offset: i64,
+    /// See [`Record::growths`].
+    pub growths: u16,
     /// Timestamp in milliseconds.
     pub timestamp: i64,
     /// Key.
@@ -52,6 +56,7 @@ impl Record {
             topic: &self.topic,
             partition: self.partition,
             offset: self.offset,
+            growths: self.growths,
             timestamp: self.timestamp,
             key: self.key.as_deref(),
             value: self.value.as_deref(),
@@ -79,6 +84,7 @@ impl BorrowedRecord<'_> {
             topic: self.topic.clone(),
             partition: self.partition,
             offset: self.offset,
+            growths: self.growths,
             timestamp: self.timestamp,
             key: self.key.map(Bytes::copy_from_slice),
             value: self.value.map(Bytes::copy_from_slice),

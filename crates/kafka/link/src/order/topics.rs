@@ -132,7 +132,7 @@ impl Draft<'_> {
         // This comes first, so that no image has the topic without its phase.
         self.begin(id, source, lineage.unwrap_or_else(|| id.to_string()));
         created.records.into_iter().for_each(|it| self.push(it));
-        Ok(())
+        self.grow(source)
     }
 
     /// Its leaders then compare their last batches with the source, as after every start.
@@ -176,11 +176,16 @@ impl Draft<'_> {
             check_topic_value(name, value).map_err(|it| refusal(source, it.to_string()))?;
             self.set(ConfigResource::topic(&topic.name), name, Some(value));
         }
-        if usize::try_from(source.partitions).is_ok_and(|it| it > topic.partitions.len()) {
-            let added = grow_mirror(&self.image, &topic.name, source.partitions);
-            let added = added.map_err(|cause| refusal(source, cause))?;
-            added.into_iter().for_each(|it| self.push(it));
-        }
+        self.grow(source)
+    }
+
+    fn grow(&mut self, source: &SourceTopic) -> Result<(), CommandError> {
+        let Some(topic) = self.image.topic(&source.name) else {
+            return Ok(());
+        };
+        let added = grow_mirror(&self.image, topic, (source.partitions, source.growths));
+        let added = added.map_err(|cause| refusal(source, cause))?;
+        added.into_iter().for_each(|it| self.push(it));
         Ok(())
     }
 }

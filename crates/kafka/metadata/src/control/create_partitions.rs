@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use mainstem_protocol::Str;
+use mainstem_protocol::batch::{first_epoch_after, growths_of};
 use mainstem_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use mainstem_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use mainstem_protocol::messages::{
@@ -17,7 +17,7 @@ use super::{Decision, MutationQuota};
 use crate::image::partition_record;
 use crate::limits::PARTITIONS_PER_REQUEST_MAX;
 use crate::mirror::MirrorPhase;
-use crate::{AUDIT_TOPIC, MetadataImage};
+use crate::{AUDIT_TOPIC, MetadataImage, PartitionState, TopicImage};
 
 /// Adds partitions to topics. Each topic succeeds or fails on its own.
 pub fn create_partitions(
@@ -50,9 +50,9 @@ pub fn create_partitions(
             plan(image, topic, quota)
         };
         let (error_code, error_message) = match planned {
-            Ok(added) => {
+            Ok((topic, added)) => {
                 if !request.validate_only {
-                    records.extend(added);
+                    records.extend(grown(topic, added, 0));
                 }
                 (0, None)
             }
@@ -73,18 +73,33 @@ pub fn create_partitions(
     }
 }
 
-/// Gives a mirrored topic the partitions of its source. The error is for people.
+/// Gives a mirrored topic the partitions of its source, which has grown so often. The error is for people.
+///
+/// Copied batches get the mirror's leader epoch. It counts one growth more than the source's, so no stored version beats a later record.
 pub fn grow_mirror(
     image: &MetadataImage,
-    name: &Str,
-    count: i32,
+    topic: &TopicImage,
+    (count, growths): (i32, u16),
 ) -> Result<Vec<MetadataRecord>, String> {
     let request = CreatePartitionsTopic {
-        name: name.clone(),
+        name: topic.name.clone(),
         count,
         assignments: None,
     };
-    plan(image, &request, &|_| true).map_err(|error| error.to_string())
+    let added = match partitions_added(image, &request) {
+        0 if growths == 0 || topic.growths() > growths => return Ok(Vec::new()),
+        0 => Vec::new(),
+        _ => (plan(image, &request, &|_| true).map_err(|it| it.to_string())?).1,
+    };
+    Ok(grown(topic, added, growths))
+}
+
+impl TopicImage {
+    /// How often it has got more partitions.
+    pub fn growths(&self) -> u16 {
+        let epochs = self.partitions.iter().map(|it| it.leader_epoch);
+        epochs.max().map_or(0, growths_of)
+    }
 }
 
 fn is_mirrored(image: &MetadataImage, name: &str) -> bool {
@@ -100,11 +115,11 @@ fn partitions_added(image: &MetadataImage, request: &CreatePartitionsTopic) -> u
     there.map_or(0, |there| wanted.saturating_sub(there))
 }
 
-fn plan(
-    image: &MetadataImage,
+fn plan<'a>(
+    image: &'a MetadataImage,
     request: &CreatePartitionsTopic,
     quota: MutationQuota<'_>,
-) -> Result<Vec<MetadataRecord>, CreatePartitionsError> {
+) -> Result<(&'a TopicImage, Vec<PartitionState>), CreatePartitionsError> {
     let topic = image.topic(&request.name);
     let topic = topic.ok_or(CreatePartitionsError::UnknownTopic)?;
     if topic.name == AUDIT_TOPIC {
@@ -146,9 +161,20 @@ fn plan(
     if !quota(added) {
         return Err(CreatePartitionsError::Throttled);
     }
-    let first = i32::try_from(there).unwrap_or(i32::MAX);
-    Ok((first..)
-        .zip(&states)
-        .map(|(index, state)| partition_record(topic, index, state).into())
-        .collect())
+    Ok((topic, states))
+}
+
+/// Adds partitions, and moves all partitions to the leader epoch that counts this addition, and at least `earlier` ones.
+fn grown(topic: &TopicImage, added: Vec<PartitionState>, earlier: u16) -> Vec<MetadataRecord> {
+    let first = first_epoch_after(topic.growths().max(earlier).saturating_add(1));
+    let old = topic.partitions.iter().map(|old| PartitionState {
+        leader_epoch: old.leader_epoch + 1,
+        partition_epoch: old.partition_epoch + 1,
+        ..old.clone()
+    });
+    let record = |(index, mut state): (i32, PartitionState)| {
+        state.leader_epoch = state.leader_epoch.max(first);
+        partition_record(topic, index, &state).into()
+    };
+    (0..).zip(old.chain(added)).map(record).collect()
 }

@@ -98,6 +98,7 @@ impl Applier {
             .copied()
             .collect::<BTreeSet<_>>();
         self.truncate_mirrors(image, &touched);
+        self.lead_alone(image, &touched);
         let has_new_roles = self.assign_roles(image, &affected);
         self.skip_used_offsets(image, &touched);
         self.metadata.store(Arc::new(image.clone()));
@@ -147,6 +148,7 @@ impl Applier {
         self.open_logs(image, id)?;
         let topics = BTreeSet::from([id]);
         self.truncate_mirrors(image, &topics);
+        self.lead_alone(image, &topics);
         let has_new_roles = self.assign_roles(image, &topics);
         self.skip_used_offsets(image, &topics);
         self.resume_replication(image, &topics, has_new_roles);
@@ -172,6 +174,18 @@ impl Applier {
             .map(|topic| topic.id)
             .chain(changed.topics.iter().copied())
             .collect()
+    }
+
+    /// A standalone node has no elections. Its leader epochs change when partitions are added, or a mirror is truncated.
+    pub(crate) fn lead_alone(&self, image: &MetadataImage, topics: &BTreeSet<Uuid>) {
+        let topics = topics.iter().filter(|_| !self.deployment.is_member());
+        for topic in topics.filter_map(|id| image.topic_by_id(*id)) {
+            for partition in self.partitions.of_topic(topic.id).iter() {
+                if let Some(state) = topic.partition(partition.index) {
+                    partition.lead_alone(state.leader_epoch);
+                }
+            }
+        }
     }
 
     /// Returns true if a replica has a new leader, or a new leader epoch.

@@ -25,7 +25,6 @@ impl Applier {
     /// This must precede the assignment of roles.
     pub(crate) fn truncate_mirrors(&self, image: &MetadataImage, topics: &BTreeSet<Uuid>) {
         let checkpoint = || self.log_dirs.checkpoint(&self.partitions, &self.metadata);
-        let is_member = self.deployment.is_member();
         for topic in recovered(image, topics) {
             for partition in self.partitions.of_topic(topic.id).iter() {
                 let Some(truncation) = Truncation::of(image, topic.id, partition.index) else {
@@ -37,9 +36,6 @@ impl Applier {
                 }
                 if partition.note_truncation(truncation) {
                     partition.truncate(truncation.offset, &checkpoint);
-                }
-                if let Some(state) = topic.partition(partition.index).filter(|_| !is_member) {
-                    partition.lead_alone(state.leader_epoch);
                 }
             }
         }

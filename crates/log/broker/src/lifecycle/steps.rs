@@ -182,6 +182,7 @@ pub(super) fn open_partitions(
     if !applier.deployment.is_member() {
         let ids = topics.iter().map(|it| it.id).collect::<BTreeSet<_>>();
         applier.truncate_mirrors(&image, &ids);
+        applier.lead_alone(&image, &ids);
         applier.skip_used_offsets(&image, &ids);
     }
     node.log_dirs.note_started();

@@ -38,6 +38,7 @@ const DIFFERENCES: &str = "
 | compaction | takes internal topics first, then the dirtiest log | takes the dirtiest log first |
 | a log that can't be compacted | is tried again once retention has removed the bad segment, or the topic has a new configuration | is tried again after a restart |
 | `delete.retention.ms` | begins once compaction has removed the records before the tombstone | can begin earlier, if a pass ends before it gets to the tombstone |
+| added partitions | raise the leader epochs of all partitions, and the topic [keeps its later tombstones](adr/0089-added-partitions.md) | leave the epochs alone; an old value can outlive its tombstone in another partition |
 | deleted segments | removes the files at once, in the background | removes the files after `file.delete.delay.ms` |
 | full disk | rejects producers until there is room, and reports 0 usable bytes meanwhile; reads, groups and deletions go on | takes the directory offline, and stops if it has no other |
 | `max.connections` | never exceeds the limit on open files | can exhaust open files |

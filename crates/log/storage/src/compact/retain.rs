@@ -1,11 +1,15 @@
 //! Decides which records of a batch stay. The rules are those of Apache Kafka's `Cleaner` (KIP-98, KIP-534), with one addition: the last
 //! batch of a segment always stays, at least as a bare header. So compaction leaves no gaps between segments, which recovery would
 //! mistake for lost data.
+//!
+//! Tombstones from after an addition of partitions never expire, because another partition may still have the value that they delete.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use mainstem_protocol::batch::{BatchError, BatchHeader, RecordRef, records, retain_records};
+use mainstem_protocol::batch::{
+    BatchError, BatchHeader, RecordRef, growths_of, records, retain_records,
+};
 
 use super::key_map::KeyMap;
 use super::open_transactions::OpenTransactions;
@@ -122,7 +126,8 @@ impl Rules {
         // If the map hasn't seen a tombstone, the records that it deletes are still there, and consumers must see it after them. So its
         // time begins with a later pass. In Apache Kafka it begins now.
         let is_mapped = header.last_offset() < mapped_end;
-        let has_tombstone = is_mapped && kept.iter().any(|record| record.value.is_none());
+        let may_expire = is_mapped && growths_of(header.leader_epoch) == 0;
+        let has_tombstone = may_expire && kept.iter().any(|record| record.value.is_none());
         let needs_horizon = match kept.is_empty() {
             true => false,
             false => horizon.is_none() && (has_tombstone || (is_control && is_useless)),

@@ -387,3 +387,25 @@ fn the_start_of_the_compaction_lag_counts_from_the_write() {
         );
     }
 }
+
+#[test]
+fn a_tombstone_stays_once_partitions_were_added() {
+    let mut log = open(Arc::new(MemDisk::new()), OpenMode::default()).unwrap();
+    let grown = mainstem_protocol::batch::first_epoch_after(1);
+    let filler = std::iter::repeat_n((grown, &b"filler"[..], Some(&b"value"[..])), 100);
+    let tombstones = [(0, &b"before"[..], None), (grown, b"after", None)];
+    for (epoch, key, value) in tombstones.into_iter().chain(filler) {
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        builder.append(1, Some(key), value, &[]);
+        let batch = validate_internal(builder.build().unwrap(), 0).unwrap();
+        log.append_as_leader(&batch, epoch, 1).unwrap();
+    }
+    let mut history = History::new(log, 1);
+    history.sync().unwrap();
+    for _ in 0..3 {
+        history.now_ms += 2 * DELETE_RETENTION_MS;
+        history.log.on_compacted(0);
+        history.compact().unwrap();
+    }
+    assert_eq!(read(&history.log, 0, 102, false)[0].offset, 1);
+}

@@ -221,6 +221,7 @@ mod tests {
                             topic: topic.clone(),
                             partition: *partition,
                             offset,
+                            growths: 0,
                             timestamp: log[usize::try_from(offset).unwrap()]?,
                             key: None,
                             value: None,

@@ -11,6 +11,7 @@ fn only_what_was_printed_is_committed() {
         topic: Str::from("t"),
         partition,
         offset,
+        growths: 0,
         timestamp: 0,
         key: None,
         value: None,

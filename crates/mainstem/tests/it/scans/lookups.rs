@@ -38,7 +38,7 @@ fn a_lookup_without_an_index_reads_only_the_end_of_a_view() {
     });
 }
 
-/// After partitions were added, a key can be in several. The end of one doesn't show which record a scan would take.
+/// A key can be in several partitions. The end of one doesn't show which record a scan would take.
 #[test]
 fn a_lookup_reads_all_of_a_view_with_several_partitions() {
     block_on(async || {

@@ -242,6 +242,7 @@ impl Outbox {
             topic: topic.clone(),
             partition: -1,
             offset: -1,
+            growths: 0,
             timestamp: -1,
             key: record.key.as_ref().map(part),
             value: record.value.as_ref().map(part),

@@ -328,6 +328,7 @@ fn as_json(record: &Record) -> mainstem_client::Record {
         topic: record.topic.as_ref().into(),
         partition: -1,
         offset: -1,
+        growths: 0,
         timestamp: record.timestamp.unwrap_or(-1),
         key: json(&record.key),
         value: json(&record.value),

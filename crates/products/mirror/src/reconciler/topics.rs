@@ -280,6 +280,7 @@ fn difference(
         origin: state.map_or_else(|| topic.id.clone(), |it| it.0.origin),
         lineage: origin.map(|it| it.lineage.clone()).or_else(own_id),
         partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+        growths: topic.growths(),
         properties: values.into_iter().map(|(name, it)| (name, it.0)).collect(),
     })
 }

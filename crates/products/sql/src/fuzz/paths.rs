@@ -352,6 +352,7 @@ fn case(rng: &mut SeededRng, format: Format, has_envelopes: bool) -> Case {
             topic: "t".into(),
             partition: rng.below(2).cast_signed(),
             offset,
+            growths: 0,
             timestamp: 3_000_000_000_000,
             key: Some(key(rng, &fields[..1], schemas.get(2), inline[0].as_deref())),
             value: (!rng.is_one_in(15)).then_some(value),

@@ -97,6 +97,7 @@ fn no_record_makes_the_decoder_panic() {
             topic: "t".into(),
             partition: 0,
             offset: 0,
+            growths: 0,
             timestamp: *pick(rng, &[0, -1, i64::MAX, i64::MIN]),
             key: (!rng.is_one_in(8)).then(|| damaged(rng, key)),
             value: (!rng.is_one_in(8)).then(|| damaged(rng, value)),

@@ -106,6 +106,7 @@ fn record(json: String, timestamp: i64) -> Record {
         topic: Str::EMPTY,
         partition: 0,
         offset: 0,
+        growths: 0,
         timestamp,
         key: None,
         value: Some(json.into()),

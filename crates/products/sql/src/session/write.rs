@@ -20,6 +20,7 @@ use futures::StreamExt;
 use futures::future::LocalBoxFuture;
 use mainstem_client::{Cluster, DryRun, NewRecord, Producer, ProducerOptions, Record, when};
 use mainstem_exec::topics;
+use mainstem_jobs::RecordVersion;
 use mainstem_protocol::Str;
 use mainstem_rows::schema::{Format, TopicSchema};
 use mainstem_syntax::error::{ErrorClass, SqlError};
@@ -58,6 +59,8 @@ struct Outgoing {
     partition: Option<i32>,
     key: Option<Vec<u8>>,
     value: Option<Vec<u8>>,
+    /// The version that an `UPDATE` or `DELETE` replaces, if the topic has got more partitions.
+    replaces: Option<RecordVersion>,
 }
 
 impl Session {
@@ -193,6 +196,7 @@ impl Session {
                 partition: None,
                 key: key.transpose()?,
                 value: Some(value),
+                replaces: None,
             });
         }
         self.place(&into.text, target, &batch, &mut records).await?;
@@ -354,6 +358,7 @@ impl Session {
             partition,
             key,
             value,
+            ..
         } in records
         {
             let record = NewRecord {
@@ -402,6 +407,7 @@ fn record(topic: &str, value: Vec<u8>) -> Record {
         topic: Str::from(topic),
         partition: 0,
         offset: 0,
+        growths: 0,
         timestamp: when::now_ms(),
         key: None,
         value: Some(value.into()),

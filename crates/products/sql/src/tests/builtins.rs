@@ -137,6 +137,7 @@ fn declarations_give_their_columns() {
         topic: "t".into(),
         partition: 2,
         offset: 5,
+        growths: 0,
         timestamp: 1_700_000_000_000,
         key: Some(Bytes::from_static(b"k")),
         value: Some(Bytes::from_static(

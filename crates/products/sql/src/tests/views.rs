@@ -82,6 +82,7 @@ fn record(topic: &str, key: &str, value: Option<String>) -> Record {
         topic: topic.into(),
         partition: 0,
         offset: 0,
+        growths: 0,
         timestamp: 0,
         key: Some(Bytes::copy_from_slice(key.as_bytes())),
         value: value.map(Bytes::from),

@@ -68,6 +68,7 @@ mod tests {
                 topic,
                 partition: 0,
                 offset: 0,
+                growths: 0,
                 timestamp: 0,
                 key: part(key),
                 value: part(value),

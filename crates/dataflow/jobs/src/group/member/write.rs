@@ -196,7 +196,8 @@ fn predict(
             all.shared.append(&records.into());
             continue;
         };
-        records.set_offsets(range.end - count);
+        let growths = board.topics.get(output).map_or(0, |it| it.growths);
+        records.set_offsets(range.end - count, growths);
         expected.insert(place.clone(), range.end);
         let records = records.into();
         all.shared.append(&records);

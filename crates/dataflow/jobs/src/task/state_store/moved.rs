@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use mainstem_client::NewTopic;
 use mainstem_protocol::Str;
 
+use super::spread::{self, SPREAD};
 use super::{BODY, CLOCK, CONFIGS, PROGRESS, RUNTIME, STAMP, new_topic};
 use crate::clock::progress::{InputPosition, Progress};
 use crate::log::LogTopic;
@@ -29,6 +30,18 @@ impl JobCheckpoint {
     /// True if [`Self::moved`] has made them, with this number or a later one.
     pub fn are_from(&self, number: u64) -> bool {
         self.progress().is_some_and(|it| it.worker >= number)
+    }
+
+    /// The partitions of this topic that get the job's keys, if it keeps them in place.
+    pub fn spread(&self, topic_id: &str) -> Option<u32> {
+        spread::stored(&self.0, topic_id)
+    }
+
+    /// Takes that number from the job whose topic this one continues.
+    pub fn take_spread(&mut self, old: &Self) {
+        if let Some(entry) = old.0.get(SPREAD) {
+            self.0.load(SPREAD, Some(entry));
+        }
     }
 
     /// The entries for a job that continues at the ends of `copies`, which replace the topics with those names. `None` if they can't be read.
@@ -110,6 +123,7 @@ mod tests {
         let copy = LogTopic {
             name: "v".into(),
             id: "C".into(),
+            growths: 0,
             partitions: [(0, 4..70)].into(),
         };
         let copies = [("next".into(), copy.clone()), ("unread".into(), copy)];

@@ -124,13 +124,17 @@ async fn hold(bank: &Bank, worker: &Worker, at: usize, rest: impl Future<Output 
 async fn draw(bank: &Bank, worker: &Worker, count: usize) {
     for left in (0..count).rev() {
         let at = bank.roll(VIEWS.len() as u64) as usize;
-        match bank.roll(9) {
+        match bank.roll(10) {
             0 => worker.statuses[at].pause(),
             1 | 2 => worker.statuses.iter().for_each(JobStatus::resume),
             3 => bank.log.refuse(VIEWS[at].0, true),
             4 | 5 => VIEWS.iter().for_each(|it| bank.log.refuse(it.0, false)),
             6 => bank.log.compact_points(),
             7 => bank.log.fence("group"),
+            8 => {
+                let topic = [VIEWS[at].0, "transfers"][bank.roll(2) as usize];
+                bank.log.add_partition(topic);
+            }
             _ if worker.statuses[at].is_stopped() => {}
             _ => return Box::pin(hold(bank, worker, at, draw(bank, worker, left))).await,
         }

@@ -115,7 +115,7 @@ fn copy(log: &MemoryLog, name: &str, options: &str) -> Result<JobStatus, JobErro
         registry: &Registry::in_memory(),
         files: &Files::Anywhere,
     };
-    let sink = || Connected::new(&to, RowDecoder::new(from.clone()));
+    let sink = || Connected::new(&to, RowDecoder::new(from.clone()), None);
     status.finish();
     block_on(run_sink(&mut log.client(Faults::None), &job, sink, &status))?;
     Ok(status)

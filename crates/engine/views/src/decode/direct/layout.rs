@@ -89,7 +89,7 @@ impl RowDecoder {
             self.watermark = watermark_at(time, watermark.delay, timestamp).ok()?;
         }
         if let Some(key) = primary_key {
-            self.watch.note_primary_key(&[key], partition);
+            self.watch.note_primary_key(&[key], record);
         }
         let (stored, system) = self.builders.split_at_mut(self.layout.cells.len());
         for (builder, cell) in stored.iter_mut().zip(&self.layout.cells) {

@@ -65,6 +65,7 @@ impl ReleasedEvent {
             topic: Str::from(str::from_utf8(topic).map_err(|_| Corrupt)?),
             partition: partition.try_into().map_err(|_| Corrupt)?,
             offset,
+            growths: 0,
             timestamp,
             key,
             value,

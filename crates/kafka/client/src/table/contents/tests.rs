@@ -34,6 +34,7 @@ fn changes_that_wait_for_the_end_of_transactions_are_limited() {
             topic: contents.topic.clone(),
             partition: 0,
             offset,
+            growths: 0,
             timestamp: 0,
             key: Some(Bytes::from_static(b"k")),
             value: Some(value.clone()),

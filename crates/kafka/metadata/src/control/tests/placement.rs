@@ -98,6 +98,8 @@ fn added_partitions_continue_the_pattern() {
     };
     cluster.commit(&create_partitions(&cluster.image, &request, &|_| true).records);
     assert_eq!(sorted_replicas(&cluster), "123 132 213 231 312 321");
+    let partitions = &cluster.image.topic("t").expect("it exists").partitions;
+    assert!(partitions.iter().all(|it| it.leader_epoch == 1 << 22));
 }
 
 #[test]

@@ -5,10 +5,9 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
 use mainstem_link::Truncation;
-use mainstem_protocol::ErrorCode;
 use mainstem_storage::Failure;
 
-use super::waits::abandon;
+use super::waits::release;
 use super::{Partition, PartitionError};
 use crate::runtime::clock::now_ms;
 use crate::runtime::wakeups::Woken;
@@ -56,13 +55,13 @@ impl Partition {
         }
     }
 
-    /// Starts a later epoch on a standalone node.
+    /// Starts a later epoch on a standalone node. Its appends stay, so producers still get their responses.
     pub(crate) fn lead_alone(self: &Arc<Self>, epoch: i32) {
         if self.led_epoch.load(Ordering::Acquire) < epoch {
             self.change_role(|state, woken| {
                 state.local.lead_alone(epoch);
                 self.led_epoch.store(epoch, Ordering::Release);
-                abandon(state, ErrorCode::NotLeaderOrFollower, woken);
+                release(state, state.local.replica.high_watermark(), woken);
             });
         }
     }

@@ -90,14 +90,18 @@ impl Partition {
         if self.queue.holds.load(Ordering::Relaxed) > 0 {
             return;
         }
-        let Some(high_watermark) = state.local.advance() else {
-            return;
-        };
-        for waiter in state.committed.reached(high_watermark) {
-            woken.commit(waiter, Ok(()));
+        if let Some(high_watermark) = state.local.advance() {
+            release(state, high_watermark, woken);
         }
-        wake_fetches(state, woken);
     }
+}
+
+/// Ends the waits for the offsets up to the high watermark, and wakes the fetches.
+pub(super) fn release(state: &mut State, high_watermark: i64, woken: &mut Woken) {
+    for waiter in state.committed.reached(high_watermark) {
+        woken.commit(waiter, Ok(()));
+    }
+    wake_fetches(state, woken);
 }
 
 /// Fails all waits for a commit with `code`, and wakes the fetches.

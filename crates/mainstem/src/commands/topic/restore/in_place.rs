@@ -106,6 +106,7 @@ fn described(point: &RestorePoint, topic: &TopicImage) -> SourceTopic {
         origin: topic.id.to_string(),
         lineage: Some(Mirrored::lineage(&point.image, topic.id)),
         partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+        growths: topic.growths(),
         properties: own
             .map(|(name, value)| (name.to_string(), value.to_string()))
             .collect(),

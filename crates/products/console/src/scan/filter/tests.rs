@@ -10,6 +10,7 @@ async fn outcome(text: &str, value: &str) -> String {
         topic: "orders".into(),
         partition: 0,
         offset: 0,
+        growths: 0,
         timestamp: 0,
         key: Some("o-1".into()),
         value: Some(value.to_owned().into()),

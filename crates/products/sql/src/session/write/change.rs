@@ -34,8 +34,11 @@ struct RowChange<'a> {
     rows: &'a ast::Query,
 }
 
+/// New records, and the partition and the offset of the record that each replaces.
+type Replacements = (Vec<Outgoing>, Vec<(i32, i64)>);
+
 impl Session {
-    /// `rows` selects the table's columns, `_key` and `_partition`.
+    /// `rows` selects the table's columns, `_key`, `_partition` and `_offset`.
     pub(in crate::session) async fn delete(
         &mut self,
         table: &Name,
@@ -54,7 +57,7 @@ impl Session {
         )))
     }
 
-    /// `rows` selects the same, `_offset`, and the new values of `columns`.
+    /// `rows` selects the same, and the new values of `columns`.
     pub(in crate::session) async fn update(
         &mut self,
         table: &Name,
@@ -126,10 +129,13 @@ impl Session {
         let user = self.user().await?;
         wait_until_visible(&user, &target.rows.topic).await?;
         let read_at = traces::ends(&user, &[&target.rows.topic]).await?;
-        let records = match change.columns {
+        let (mut records, places) = match change.columns {
             Some(columns) => self.new_rows((table, columns), &mut target, rows).await?,
             None => self.tombstones(&target, rows).await?,
         };
+        let old = (&user, self.uncommitted().remove(&target.rows.topic));
+        let assigned = change.columns.unwrap_or_default();
+        remainder::copy_from_old((&target, assigned), old, &places, &mut records).await?;
         self.changed_rows = records.len();
         if records.is_empty() {
             return Ok(None);
@@ -145,7 +151,7 @@ impl Session {
         (table, columns): (&Name, &[Name]),
         target: &mut Target,
         rows: Box<ast::Query>,
-    ) -> Result<Vec<Outgoing>, SqlError> {
+    ) -> Result<Replacements, SqlError> {
         values::columns(&target.rows, columns)?;
         check_outside_key(target, columns)?;
         remainder::check_declared(table, target)?;
@@ -184,27 +190,24 @@ impl Session {
             }
             check_update_size(records.len(), bytes)?;
         }
-        let old = (
-            &self.user().await?,
-            self.uncommitted().remove(&target.rows.topic),
-        );
-        remainder::copy_fields((target, columns), old, &places, &mut records).await?;
         self.warnings.extend(found.all_warnings());
-        Ok(records)
+        Ok((records, places))
     }
 
     async fn tombstones(
         &mut self,
         target: &Target,
         rows: Box<ast::Query>,
-    ) -> Result<Vec<Outgoing>, SqlError> {
+    ) -> Result<Replacements, SqlError> {
+        let mut places = Vec::new();
         let (mut found, mut records, mut bytes) = (self.query(rows).await?, Vec::new(), 0);
         while let Some(batch) = found.batches.next().await {
             let batch = batch.map_err(|error| self.explain(&error))?;
-            let keys = batch.column(batch.num_columns() - 2).as_string::<i32>();
-            let partitions = batch
-                .column(batch.num_columns() - 1)
-                .as_primitive::<Int32Type>();
+            let end = batch.num_columns();
+            let keys = batch.column(end - 3).as_string::<i32>();
+            let partitions = batch.column(end - 2).as_primitive::<Int32Type>();
+            let offsets = batch.column(end - 1).as_primitive::<Int64Type>();
+            places.extend(partitions.iter().flatten().zip(offsets.iter().flatten()));
             let batch = batch
                 .project(&target.declared.stored_places())
                 .map_err(failed)?;
@@ -219,6 +222,7 @@ impl Session {
                     partition,
                     key: Some(key),
                     value: None,
+                    replaces: None,
                 });
             }
             if records.len() > DELETED_ROWS_MAX || bytes > BATCH_BYTES {
@@ -232,7 +236,7 @@ impl Session {
             }
         }
         self.warnings.extend(found.all_warnings());
-        Ok(records)
+        Ok((records, places))
     }
 }
 

@@ -192,12 +192,15 @@ impl Session {
 impl Committer {
     /// Returns once all records are in the log.
     async fn send(&mut self, writes: &[&Write]) -> Result<OwnOffsets, SqlError> {
-        let mut deliveries = Vec::new();
+        let (mut deliveries, mut headers) = (Vec::new(), Vec::new());
         for write in writes {
             for it in &*write.records {
+                let more = it.headers.iter().map(|it| (&it.0[..], it.1.as_deref()));
+                headers.clear();
+                headers.extend(own_headers(&write.rows).iter().copied().chain(more));
                 let record = NewRecord {
                     partition: write.rows.is_table().then_some(it.partition),
-                    headers: own_headers(&write.rows),
+                    headers: &headers,
                     ..NewRecord::new(&it.topic, it.key.as_deref(), it.value.as_deref())
                 };
                 let delivery = self.writer.append(record).await.map_err(aborted)?;

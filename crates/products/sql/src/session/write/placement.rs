@@ -1,10 +1,11 @@
-//! Chooses the partitions for the rows of a TABLE. A record replaces a row for every reader only if both are in the same partition.
+//! Chooses the partitions for the rows of a TABLE. Only the records of one partition have an order that needs no clocks.
 
 use std::collections::BTreeMap;
 
 use datafusion::arrow::array::{AsArray, RecordBatch};
 use datafusion::arrow::datatypes::Int32Type;
 use futures::StreamExt;
+use mainstem_jobs::RecordVersion;
 use mainstem_protocol::hash::partition_of_key;
 use mainstem_rows::encode::Cells;
 use mainstem_rows::schema::quoted;
@@ -35,16 +36,20 @@ impl Session {
         if !target.rows.is_table() || partitions < 2 {
             return Ok(());
         }
-        let by = |partitioner: fn(&[u8], u32) -> u32, key: Option<&[u8]>| {
-            key.map(|key| partitioner(key, partitions).cast_signed())
+        let by = |partitioner: fn(&[u8], u32) -> u32, key: Option<&[u8]>, count| {
+            key.map(|key| partitioner(key, count).cast_signed())
         };
         let fits = |it: &_| {
-            (target.sample.records())
-                .all(|seen| by(*it, seen.key.as_deref()) == Some(seen.partition))
+            target.sample.records().all(|seen| {
+                // A version from before the last addition was placed among fewer partitions.
+                let is_older = RecordVersion::of(&seen.borrowed()).growths < target.growths;
+                let mut counts = if is_older { 1 } else { partitions }..=partitions;
+                counts.any(|count| by(*it, seen.key.as_deref(), count) == Some(seen.partition))
+            })
         };
         if let Some(partitioner) = PARTITIONERS.into_iter().find(fits) {
             for record in records {
-                record.partition = by(partitioner, record.key.as_deref());
+                record.partition = by(partitioner, record.key.as_deref(), partitions);
             }
             return Ok(());
         }
@@ -56,7 +61,7 @@ impl Session {
         for (record, key) in records.iter_mut().zip(&texts) {
             record.partition = found[&**key];
         }
-        if found.values().any(Option::is_none) {
+        if target.growths == 0 && found.values().any(Option::is_none) {
             self.warnings.push(format!(
                 "the writers of topic {} choose partitions in a way that SQL can't follow, so their records may not replace these new rows",
                 target.rows.topic

@@ -1,9 +1,13 @@
 //! Keeps the part of a record that an `UPDATE` doesn't assign. A table may declare only some of its records' fields.
+//!
+//! An `UPDATE` or `DELETE` also keeps the partition and the [rank](RecordVersion::HEADER) of the old record. So a producer that writes the row to another
+//! partition afterwards wins, whatever its clock shows.
 
 use std::collections::BTreeMap;
 
 use mainstem_client::{Cluster, Isolation, Record};
 use mainstem_exec::scan::UncommittedWrites;
+use mainstem_jobs::RecordVersion;
 use mainstem_rows::schema::{Column, identifier, named};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Name;
@@ -38,14 +42,18 @@ pub(super) fn check_declared(table: &Name, target: &Target) -> Result<(), SqlErr
     Ok(())
 }
 
-/// Copies the unassigned fields from the old records. `places` has the partition and the offset of each.
-pub(super) async fn copy_fields(
+/// Completes the records from those that they replace. `places` has the partition and the offset of each. A `DELETE` assigns nothing.
+pub(super) async fn copy_from_old(
     (target, assigned): (&Target, &[Name]),
     (user, uncommitted): (&Cluster, Option<UncommittedWrites>),
     places: &[(i32, i64)],
     records: &mut [Outgoing],
 ) -> Result<(), SqlError> {
-    if target.has_schema() {
+    let (needs_fields, has_grown) = (
+        !assigned.is_empty() && !target.has_schema(),
+        target.growths > 0,
+    );
+    if !needs_fields && !has_grown {
         return Ok(());
     }
     let mut order = Vec::from_iter(0..places.len());
@@ -59,8 +67,12 @@ pub(super) async fn copy_fields(
     }
     let mut visit = |old: &Record| {
         let found = order.binary_search_by_key(&(old.partition, old.offset), |at| places[*at]);
-        if let (Ok(found), Some(old)) = (found, &old.value)
-            && let Some(new) = &mut records[order[found]].value
+        let Ok(record) = found.map(|at| &mut records[order[at]]) else {
+            return Ok(());
+        };
+        record.replaces = has_grown.then(|| RecordVersion::of(&old.borrowed()));
+        if needs_fields
+            && let (Some(old), Some(new)) = (&old.value, &mut record.value)
             && let Some(both) = merged(old, new, &target.rows.columns, assigned)?
         {
             bytes += both.len();

@@ -19,10 +19,10 @@ use serde_json::Value;
 use super::failed;
 use crate::catalog::permission::check_write;
 use crate::define::{check_target, unknown};
+use crate::session::Session;
 use crate::session::sample::Sample;
 use crate::session::undeclared::Inputs;
 use crate::session::values::fields;
-use crate::session::{Session, places};
 
 /// A source or table, and how its records look.
 pub(super) struct Target {
@@ -37,6 +37,8 @@ pub(super) struct Target {
     /// The newest records of each partition.
     pub(super) sample: Sample,
     pub(super) partitions: usize,
+    /// See [`Record::growths`].
+    pub(super) growths: u16,
     /// The fields of the newest record. The column `orderid` can be `orderId` there.
     spellings: Vec<String>,
     avro: Option<AvroIds>,
@@ -74,7 +76,8 @@ impl Session {
         let all = inferred.added_to(connected.definitions.catalog().await?);
         check_target(&all, name, &[])?;
         // The user may lack the right to read. Only the form and the places of these records are used.
-        let partitions = places(&connected.cluster, &rows.topic).await?.len();
+        let topic = connected.cluster.find_topic(&rows.topic).await?;
+        let (partitions, growths) = topic.map_or((0, 0), |it| (it.partitions.len(), it.growths()));
         let sample = match partitions {
             0 => Sample::default(),
             _ => Sample::of_newest(&connected.cluster, &rows.topic).await?,
@@ -117,6 +120,7 @@ impl Session {
             newest,
             sample,
             partitions,
+            growths,
             spellings,
             avro: None,
             producer: None,

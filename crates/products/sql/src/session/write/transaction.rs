@@ -10,7 +10,7 @@ use futures::future::LocalBoxFuture;
 use mainstem_client::{Cluster, Record, when};
 use mainstem_dialect::memory;
 use mainstem_exec::scan::UncommittedWrites;
-use mainstem_jobs::PartitionOffsets;
+use mainstem_jobs::{PartitionOffsets, RecordVersion};
 use mainstem_protocol::Str;
 use mainstem_protocol::hash::partition_of_key;
 use mainstem_rows::schema::TopicSchema;
@@ -189,10 +189,16 @@ impl Session {
             topic: topic.clone(),
             partition: (it.partition.or_else(|| it.key.as_deref().map(by_key))).unwrap_or(0),
             offset,
+            growths: target.growths,
             timestamp,
             key: it.key.map(|it| it.into_boxed_slice().into()),
             value: it.value.map(|it| it.into_boxed_slice().into()),
-            headers: Vec::new(),
+            headers: Vec::from_iter((it.replaces).map(|old| {
+                (
+                    RecordVersion::HEADER.into(),
+                    Some(old.header(target.growths).into()),
+                )
+            })),
         }));
         let data = records.iter().map(record_bytes).sum::<usize>();
         Ok(Write {

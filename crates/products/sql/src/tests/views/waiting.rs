@@ -112,6 +112,7 @@ fn an_event_waits_as_long_as_its_source_keeps_it() {
             LogTopic {
                 name,
                 id,
+                growths: 0,
                 partitions,
             },
         )]

@@ -60,6 +60,7 @@ pub(super) fn record(topic: &str, partition: i32, offset: i64, value: String) ->
         topic: topic.into(),
         partition,
         offset,
+        growths: 0,
         timestamp: 0,
         key: None,
         value: Some(value.into()),
