@@ -5,6 +5,7 @@ CREATE SOURCE "${prefix}clicks" (
 ) WITH (topic = '${prefix}raw.web.clicks', format = 'json');
 
 -- Browsers retry, so each event counts only once.
+-- An alert must not wait for a partition without clicks, so idle.timeout skips it. Its next clicks can be late.
 CREATE MATERIALIZED VIEW "${prefix}clicks_per_minute"
 WITH (topic = '${prefix}curated.web.clicks-per-minute', idle.timeout = '${idle}', dedupe.within = '10 minutes') AS
 WITH distinct_clicks AS (SELECT DISTINCT ON (event_id) event_id, event_time, status FROM "${prefix}clicks")

@@ -5,6 +5,7 @@ CREATE SOURCE payments (
 ) WITH (topic = 'raw.risk.payments', format = 'json');
 
 -- The only definition of the features. A row has what was known at the time of its payment, and nothing later.
+-- Features must not wait for a partition without payments, so idle.timeout skips it. Its next payments can be late.
 CREATE MATERIALIZED VIEW payment_features
 WITH (topic = 'curated.risk.payment-features', idle.timeout = '${idle}', dedupe.within = '10 minutes') AS
 WITH distinct_payments AS (SELECT DISTINCT ON (event_id) event_id, event_time, customer_id, cents FROM payments)

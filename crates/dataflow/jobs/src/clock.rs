@@ -1,10 +1,14 @@
 //! Event time: the watermark of each partition, and that of the job. Watermarks are microseconds since 1970.
 //!
-//! The job's watermark is the lowest one of the partitions that aren't idle. If all are idle, it is the highest one. So the order in which
-//! they became idle doesn't matter.
+//! A job has two watermarks. The *early* one is the lowest one of the partitions that aren't idle. If all are idle, it is the highest one, so the
+//! order in which they became idle doesn't matter. The other one closes windows and frees state. It also waits for idle partitions, unless the
+//! job [skips](IdlePartitions) them. See `docs/adr/0090-quiet-partitions-and-wrong-clocks.md`.
 //!
-//! Invariants: no watermark falls, and the job's never passes the newest data.
+//! Example: one partition has been quiet since 10:00, and another is at 10:05. The early watermark is 10:05, and the watermark is 10:00.
+//!
+//! Invariants: neither falls while the job runs. The watermark never passes the early one, and that never passes the newest data.
 
+mod doubts;
 mod partition;
 pub(crate) mod progress;
 mod settle;
@@ -19,10 +23,23 @@ use mainstem_protocol::Str;
 
 use crate::clock::progress::InputPosition;
 use crate::clock::upstream::Relay;
-use crate::limits::{AHEAD_BYTES, PARTITION_AHEAD_BYTES_MIN};
+use crate::limits::{AHEAD_BYTES, CLOCK_SKEW, EMPTY_PARTITION_SPAN, PARTITION_AHEAD_BYTES_MIN};
 use crate::log::{LogTopic, TopicPartition};
+pub use doubts::EventStamp;
 use partition::Partition;
 pub(crate) use settle::{Read, Settling};
+
+/// What an idle partition means for the watermark. The later variants hold back more results.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum IdlePartitions {
+    /// It holds nothing back, so its next events can be late. Such a job doesn't wait for proof of a leap either.
+    #[default]
+    Skipped,
+    /// It holds back only the state. If it has never had an event, it does so by [`EMPTY_PARTITION_SPAN`].
+    Kept,
+    /// It holds back the results, unless it has never had an event.
+    Awaited,
+}
 
 /// How a job follows event time. By default it doesn't.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,6 +48,11 @@ pub struct Timing {
     pub topics: Vec<Str>,
     /// A partition is idle if it is read to its end and had no event for this long. `None`: never.
     pub idle: Option<Duration>,
+    pub idle_partitions: IdlePartitions,
+    /// Those of `topics` that are written in the order of event time, across all their partitions.
+    pub sorted: Vec<Str>,
+    /// True if an event time after the wall clock is in doubt.
+    pub doubts_future: bool,
     /// A topic isn't idle before its first event, unless the others are too far ahead. For jobs whose results never wait for the watermark.
     pub awaits_first_events: bool,
     /// The jobs that events pass on their way to `topics`, writers first. Silence counts only as far as they have caught up.
@@ -56,6 +78,7 @@ pub struct Clock {
     /// When the log ends were found.
     looked_at: i64,
     watermark: i64,
+    early: i64,
     /// Sorted by place.
     partitions: Vec<Partition>,
     /// The partition of the last record. The next record probably has the same.
@@ -74,6 +97,7 @@ impl Clock {
             now,
             looked_at: now,
             watermark: Self::START,
+            early: Self::START,
             partitions: Vec::new(),
             last: 0,
         }
@@ -89,37 +113,116 @@ impl Clock {
         self.watermark
     }
 
+    /// The watermark without the idle partitions. It starts again at [`Self::watermark`] after a restart.
+    pub fn early(&self) -> i64 {
+        self.early
+    }
+
     /// Makes the job wait for a partition.
     pub fn add(&mut self, (topic, index): TopicPartition) {
         self.partition(&topic, index);
     }
 
-    /// Raises the watermark of a record's partition to `watermark`. Returns the one that decides whether the record is late.
+    /// Passes an event to its partition. Returns the watermark that decides whether it is late.
     ///
     /// That is the watermark of its own partition, so it doesn't depend on how partitions interleave. The job's watermark is only higher
-    /// if the partition was idle or is new.
+    /// if the job hasn't waited for the partition.
+    pub fn judge(&mut self, record: &BorrowedRecord<'_>, event: EventStamp) -> i64 {
+        let (now, least) = (self.now, self.watermark);
+        let present = now.saturating_add(ms(CLOCK_SKEW)).saturating_mul(1000);
+        let is_future = self.timing.doubts_future && event.time() > present;
+        let doubts_leaps = self.timing.idle_partitions != IdlePartitions::Skipped;
+        let partition = self.partition(record.topic, record.partition);
+        if is_future {
+            partition.doubts.add_future(event);
+            return partition.watermark.max(least);
+        }
+        partition.doubts.future = None;
+        if doubts_leaps {
+            if let Some(earlier) = partition.doubts.refute(event) {
+                partition.go_back(earlier);
+            }
+            let from = partition.watermark;
+            partition.doubts.add(from, event, (record.offset, now));
+        }
+        let before = partition.observe(event.watermark, record.size(), now);
+        self.note_event(record.topic, before)
+    }
+
+    /// The same for a watermark that is beyond doubt.
     pub fn observe(&mut self, record: &BorrowedRecord<'_>, watermark: i64) -> i64 {
         let now = self.now;
         let partition = self.partition(record.topic, record.partition);
+        partition.doubts.leaps.clear();
         let before = partition.observe(watermark, record.size(), now);
-        let before = before.max(self.watermark);
-        // The first burst can come just before the other partitions would be idle.
-        if before == Self::START && self.started_partitions(record.topic) == 1 {
-            self.wake_all();
-        }
-        before
+        self.note_event(record.topic, before)
     }
 
-    /// Moves the watermark of the job, and returns it. Call it once in each step, after the last [`Self::observe`].
+    fn note_event(&mut self, topic: &Str, before: i64) -> i64 {
+        // The first burst can come just before the other partitions would be idle.
+        if before.max(self.early) == Self::START && self.started_partitions(topic) == 1 {
+            self.wake_all();
+        }
+        before.max(self.watermark)
+    }
+
+    /// Moves both watermarks of the job, and returns [`Self::watermark`]. Call it once in each step, after its last event.
     pub fn advance(&mut self) -> i64 {
+        self.settle_doubts();
         self.find_idle();
-        let slowest = self.slowest().map(|slowest| slowest.watermark);
-        let reached = slowest.unwrap_or_else(|| self.highest());
-        self.watermark = self.watermark.max(reached);
+        let trusted = self.partitions.iter().map(Partition::trusted);
+        let reached = self.slowest().map(Partition::trusted).or(trusted.max());
+        self.early = self.early.max(reached.unwrap_or(Self::START));
+        let has_empty = self.partitions.iter().any(|it| it.watermark == Self::START);
+        let most = match self.timing.idle_partitions {
+            IdlePartitions::Kept if has_empty => {
+                self.early.saturating_sub(ms(EMPTY_PARTITION_SPAN) * 1000)
+            }
+            _ => self.early,
+        };
+        let held = self.holder().map_or(most, |(at, _)| at.min(most));
+        self.watermark = self.watermark.max(held);
+        // Only reading can end the doubt about a leap, so it must not pause its partition.
+        let active = self.partitions.iter().filter(|it| !it.is_idle);
+        let pace = active.map(|it| it.watermark).min().unwrap_or(Self::START);
         for partition in &mut self.partitions {
-            partition.release(self.watermark);
+            partition.release(self.early.max(pace));
         }
         self.watermark
+    }
+
+    fn settle_doubts(&mut self) {
+        for partition in &mut self.partitions {
+            if self.timing.sorted.contains(&partition.place.0) {
+                partition.doubts.leaps.clear();
+            }
+            if partition.is_at_end
+                && let Some(reached) = partition.doubts.settle(self.looked_at)
+            {
+                partition.watermark = partition.watermark.max(reached);
+            }
+        }
+    }
+
+    /// The slowest partition that the watermark waits for, and how far it lets the watermark go.
+    fn holder(&self) -> Option<(i64, &Partition)> {
+        let waits = self.timing.idle_partitions != IdlePartitions::Skipped;
+        let topics = self
+            .partitions
+            .chunk_by(|it, next| it.place.0 == next.place.0);
+        let held = topics.flat_map(|own| {
+            let is_sorted = self.timing.sorted.contains(&own[0].place.0);
+            let newest = own.iter().map(Partition::trusted).max();
+            own.iter().filter_map(move |it| {
+                if !it.is_idle {
+                    return Some((it.trusted(), it));
+                }
+                // In a sorted topic, no partition gets an event before the newest one.
+                let at = newest.filter(|_| is_sorted).unwrap_or(it.trusted());
+                (waits && at > Self::START).then_some((at, it))
+            })
+        });
+        held.min_by_key(|(at, _)| *at)
     }
 
     fn partition(&mut self, topic: &Str, index: i32) -> &mut Partition {
@@ -174,9 +277,8 @@ impl Clock {
 
     /// See [`Timing::awaits_first_events`].
     fn awaited_topics(&self) -> Vec<Str> {
-        let waits = self.timing.awaits_first_events
-            && self.watermark == Self::START
-            && self.ahead().is_empty();
+        let waits =
+            self.timing.awaits_first_events && self.early == Self::START && self.ahead().is_empty();
         let topics = self.timing.topics.iter();
         topics
             .filter(|topic| waits && self.started_partitions(topic) == 0)
@@ -187,7 +289,7 @@ impl Clock {
     /// `None` if all partitions are idle.
     fn slowest(&self) -> Option<&Partition> {
         let active = self.partitions.iter().filter(|known| !known.is_idle);
-        active.min_by_key(|partition| partition.watermark)
+        active.min_by_key(|partition| partition.trusted())
     }
 
     fn highest(&self) -> i64 {
@@ -225,6 +327,9 @@ impl Clock {
             let partition = self.partition(&position.topic, position.partition);
             partition.is_at_end = range.is_some_and(|range| position.next >= range.end);
             partition.active_at = partition.active_at.min(now);
+            for leap in &mut partition.doubts.leaps {
+                leap.at = leap.at.min(now);
+            }
         }
     }
 
@@ -242,7 +347,8 @@ impl Clock {
 
     /// True if only a record can change something, however much time passes.
     pub(crate) fn is_still(&self) -> bool {
-        self.timing.idle.is_none() || self.slowest().is_none()
+        (self.timing.idle.is_none() || self.slowest().is_none())
+            && self.partitions.iter().all(|it| it.doubts.is_empty())
     }
 
     /// The partitions that are too far ahead to be read. The slowest one is never among them, so the job can always go on.
@@ -256,10 +362,21 @@ impl Clock {
         ahead.map(|partition| partition.place.clone()).collect()
     }
 
-    /// The partition that holds the watermark back while others are ahead.
+    /// The watermark that the job's results follow.
+    pub(crate) fn reported(&self) -> i64 {
+        match self.timing.idle_partitions {
+            IdlePartitions::Kept => self.early,
+            IdlePartitions::Skipped | IdlePartitions::Awaited => self.watermark,
+        }
+    }
+
+    /// The partition that holds it back while others are ahead.
     pub(crate) fn waits_for(&self) -> Option<&TopicPartition> {
-        let slowest = self.slowest().filter(|_| self.watermark < self.highest());
-        slowest.map(|partition| &partition.place)
+        let (at, partition) = match self.timing.idle_partitions {
+            IdlePartitions::Kept => self.slowest().map(|it| (it.trusted(), it))?,
+            IdlePartitions::Skipped | IdlePartitions::Awaited => self.holder()?,
+        };
+        (at.max(self.reported()) < self.highest()).then_some(&partition.place)
     }
 }
 

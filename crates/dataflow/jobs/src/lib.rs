@@ -34,7 +34,7 @@ pub use body::step;
 pub use body::{Body, SamePartitions};
 pub use clock::progress::InputPosition;
 pub use clock::upstream::Relay;
-pub use clock::{Clock, EventTime, Timing};
+pub use clock::{Clock, EventStamp, EventTime, IdlePartitions, Timing};
 pub use dlq::redrive;
 pub use group::{ExpectedState, GroupPlan, JobGroup, Roster, RunningGroupGuard};
 pub use job::{Job, JobError, NeededTopics, dead_letter_topic, late_topic};

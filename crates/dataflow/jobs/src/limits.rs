@@ -168,6 +168,18 @@ pub const AHEAD_BYTES: usize = 32 * 1024 * 1024;
 pub const PARTITION_AHEAD_BYTES_MIN: usize = 1024 * 1024;
 /// How exactly those records are counted.
 pub const STRETCH_BYTES: usize = 128 * 1024;
+/// How far an event time may be after the wall clock without being from the future.
+pub const CLOCK_SKEW: Duration = Duration::from_secs(1);
+/// A watermark that follows the wall clock stays this far behind it, because events take time to arrive.
+pub const CLOCK_LAG: Duration = Duration::from_secs(5);
+/// A longer jump of a partition's event time may come from a wrong clock.
+pub const LEAP_MIN: Duration = Duration::from_secs(300);
+/// Such a leap is true once so many offsets or further leaps have followed it, or after this time at the end of its partition.
+pub const LEAP_OFFSETS: i64 = 10_000;
+pub const LEAPS_MAX: usize = 16;
+pub const LEAP_WAIT: Duration = Duration::from_secs(5);
+/// How much event time a job keeps in its state for the first event of an empty partition.
+pub const EMPTY_PARTITION_SPAN: Duration = Duration::from_hours(24);
 /// A request to catch up waits for partitions to become idle, unless that takes longer than this.
 pub const SETTLE_TIME_MAX: Duration = Duration::from_secs(30);
 /// Offsets at the end of a state topic that usually contain the progress.

@@ -152,6 +152,9 @@ pub struct TopicSchema {
     /// Set for the result of a view that writes closed windows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed: Option<ClosedWindows>,
+    /// True for the result of a view that writes each window about once, but corrects it for the events of a quiet partition.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_corrections: bool,
     /// Set for the result of a view that keeps the partitions of this topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follows: Option<String>,
@@ -186,6 +189,7 @@ impl TopicSchema {
             fallbacks: BTreeMap::new(),
             computed: BTreeMap::new(),
             closed: None,
+            has_corrections: false,
             follows: None,
             watermark: None,
         }

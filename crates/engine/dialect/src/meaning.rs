@@ -83,6 +83,8 @@ pub enum Edition {
     Incremental,
     /// The same, and a plain join of a source with a table follows that table, or waits for it. In earlier editions, it is a lookup.
     Complete,
+    /// The same, and a window without `EMIT` is corrected for the events of a quiet partition. In earlier editions, it is written once.
+    Correcting,
 }
 
 /// A query that is ready for the optimizer.

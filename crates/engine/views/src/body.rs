@@ -17,7 +17,8 @@ use datafusion::arrow::error::ArrowError;
 use mainstem_client::RecordList;
 use mainstem_dialect::meaning::{Edition, digits};
 use mainstem_jobs::{
-    Body, Clock, Job, JobError, JobState, LogTopic, Output, Relay, SamePartitions, Timing,
+    Body, Clock, IdlePartitions, Job, JobError, JobState, LogTopic, Output, Relay, SamePartitions,
+    Timing,
 };
 use mainstem_protocol::Str;
 use mainstem_registry::{Registry, RegistryError};
@@ -119,6 +120,8 @@ pub struct ViewBody {
     pub dedupe_within: Option<i64>,
     /// See [`Timing::idle`].
     pub idle: Option<Duration>,
+    /// True if the user has chosen `idle`, and so accepts that the events of an idle partition are late.
+    pub has_idle_timeout: bool,
 }
 
 impl ViewBody {
@@ -151,6 +154,7 @@ impl ViewBody {
             watermark,
             closed,
             follows: follows.map(|source| pipeline.sources[source].schema.topic.clone()),
+            has_corrections: pipeline.corrects(),
             has_hidden_key: missing_key.is_some(),
             primary_key: if is_source {
                 Vec::new()
@@ -196,6 +200,7 @@ impl ViewBody {
             lateness: 0,
             dedupe_within: None,
             idle: Some(IDLE_TIME),
+            has_idle_timeout: false,
         };
         (body, schema)
     }
@@ -385,10 +390,17 @@ impl Body for ViewBody {
     }
 
     fn timing(&self) -> Timing {
-        let timed = self.pipeline.timed();
+        let topic = |schema: &TopicSchema| Str::from(&schema.topic);
+        let sorted = self.pipeline.timed().filter(|it| it.closed.is_some());
         Timing {
-            topics: timed.map(|schema| Str::from(&schema.topic)).collect(),
+            topics: self.pipeline.timed().map(topic).collect(),
             idle: self.idle,
+            idle_partitions: match self.has_idle_timeout {
+                true => IdlePartitions::Skipped,
+                false => self.pipeline.idle_partitions(),
+            },
+            sorted: sorted.map(topic).collect(),
+            doubts_future: true,
             relays: self.relays.clone(),
             awaits_first_events: !self.pipeline.writes_by_time(),
         }

@@ -7,7 +7,7 @@ use datafusion::arrow::array::AsArray;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::logical_expr::LogicalPlan;
 use mainstem_dialect::window::{ProcessingTime, versions};
-use mainstem_jobs::JobState;
+use mainstem_jobs::{IdlePartitions, JobState};
 use mainstem_rows::codec::{self, Corrupt};
 use mainstem_rows::encode::Cells;
 use mainstem_rows::schema::TopicSchema;
@@ -210,6 +210,18 @@ impl StagePipeline {
         self.stages.iter().any(Stage::uses_time)
     }
 
+    /// See [`Stage::idle_partitions`].
+    pub fn idle_partitions(&self) -> IdlePartitions {
+        let needs = self.stages.iter().map(Stage::idle_partitions);
+        needs.max().unwrap_or_default()
+    }
+
+    /// True if it writes a window at the early watermark, and corrects it afterwards.
+    pub fn corrects(&self) -> bool {
+        let corrects = |it: &Stage| matches!(it, Stage::Windowed(it) if it.closing.corrects);
+        self.stages.iter().any(corrects)
+    }
+
     /// True if the result can depend on when the watermark moves. An inner join uses it only to free its state.
     pub(crate) fn writes_by_time(&self) -> bool {
         self.stages.iter().any(|stage| match stage {
@@ -268,6 +280,7 @@ impl StagePipeline {
             time: Time {
                 watermark_before: time.watermark_before.saturating_sub(time.lateness),
                 watermark: time.watermark.saturating_sub(time.lateness),
+                early: time.early.saturating_sub(time.lateness),
                 ..time
             },
             room,

@@ -37,8 +37,9 @@ use datafusion::arrow::array::{BooleanArray, RecordBatch, TimestampMicrosecondAr
 use datafusion::arrow::error::ArrowError;
 use datafusion::error::DataFusionError;
 use mainstem_client::{BorrowedRecord, RecordList};
-use mainstem_jobs::{JobState, Threads};
+use mainstem_jobs::{IdlePartitions, JobState, Threads};
 use mainstem_rows::codec::Corrupt;
+use mainstem_syntax::statement::Emit;
 
 pub use aggregate::{Aggregate, AggregateCall, Running, Settling, Sliding};
 pub use as_of::{AsOf, Versions};
@@ -104,6 +105,8 @@ pub struct Time {
     /// The query's watermark before and after this step, in microseconds. It starts at [`mainstem_jobs::Clock::START`].
     pub(crate) watermark_before: i64,
     pub watermark: i64,
+    /// See [`mainstem_jobs::Clock::early`].
+    pub early: i64,
     /// How long windows stay open after their end, in microseconds.
     pub lateness: i64,
     /// How long `DISTINCT ON` stores a key, in microseconds. `None`: forever.
@@ -257,6 +260,7 @@ impl Flow<'_> {
     /// Leaves what is due at `time` or later to the next step. Later stages must not close it either, because some of its rows are still to come.
     pub(crate) fn hold_back(&mut self, time: i64) {
         self.time.watermark = self.time.watermark.min(time.saturating_sub(1));
+        self.time.early = self.time.early.min(time.saturating_sub(1));
         self.is_unfinished = true;
     }
 
@@ -315,6 +319,21 @@ impl Stage {
             Self::Dedupe(stage) => stage.time.is_some(),
             Self::RowKeys(stage) => stage.expiry.is_some(),
             Self::Distinct(stage) => stage.input.ticket.is_some(),
+        }
+    }
+
+    /// What the stage needs so that every event of an idle partition counts.
+    pub fn idle_partitions(&self) -> IdlePartitions {
+        match self {
+            Self::Windowed(stage) if stage.closing.emit == Emit::Changes => IdlePartitions::Kept,
+            Self::IntervalJoin(join) if !join.writes_unmatched() => IdlePartitions::Kept,
+            Self::Dedupe(_) if self.uses_time() => IdlePartitions::Kept,
+            // A quiet partition must not extend `state.ttl`.
+            Self::Retained(_) | Self::Distinct(_) | Self::Settling(_) | Self::RowKeys(_) => {
+                IdlePartitions::Skipped
+            }
+            stage if stage.uses_time() => IdlePartitions::Awaited,
+            _ => IdlePartitions::Skipped,
         }
     }
 

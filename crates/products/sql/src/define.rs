@@ -57,7 +57,7 @@ impl Draft<'_> {
         options: WithOptions,
     ) -> Result<(Definition, Query), SqlError> {
         let may_store = |it: &str| self.catalog.is_loaded(it);
-        self.view_storing(name, query, (options, Edition::Complete), &may_store)
+        self.view_storing(name, query, (options, Edition::Correcting), &may_store)
     }
 
     /// `may_store` chooses the sources of which the view may store every row.

@@ -6,6 +6,7 @@ mod as_of;
 mod build;
 mod check;
 mod clocked;
+mod corrections;
 mod describe;
 mod distinct;
 mod fragment;
@@ -91,6 +92,8 @@ pub(crate) struct Rules {
     pub(crate) is_insert: bool,
     /// True to store the rows of every SOURCE, as if it were a TABLE.
     pub(crate) stores_sources: bool,
+    /// True to plan the last windows so that they can be corrected. Only [`corrections`] sets it.
+    pub(crate) corrects: bool,
 }
 
 impl From<Edition> for Rules {
@@ -101,6 +104,7 @@ impl From<Edition> for Rules {
             services: Vec::new(),
             is_insert: false,
             stores_sources: false,
+            corrects: false,
         }
     }
 }
@@ -124,7 +128,7 @@ pub(crate) fn view_by(
     topic: &str,
     rules: impl Into<Rules>,
 ) -> Result<(ViewBody, TopicSchema), SqlError> {
-    let plan = plan_now(query, topics, rules.into(), true)?;
+    let plan = corrections::plan(query, topics, rules.into())?;
     Ok(ViewBody::new(plan, topics, topic, None))
 }
 
@@ -170,6 +174,7 @@ pub(crate) async fn plan(
         services,
         is_insert,
         stores_sources,
+        corrects,
     }: Rules,
     needs_key: bool,
 ) -> Result<ViewPlan, SqlError> {
@@ -196,7 +201,8 @@ pub(crate) async fn plan(
         stages: Vec::new(),
         processing: None,
         ranks: None,
-        emit: Emit::of(query),
+        emit: Emit::of(query).or(corrects.then_some(Emit::Changes)),
+        corrects,
         distinct_on,
         edition,
         needed: edition.min(Edition::PostgreSql),
@@ -205,7 +211,8 @@ pub(crate) async fn plan(
         stream_join: StreamJoin::Once,
     };
     walker.follow(processing);
-    let ticketed = walker.walk(&plan)?;
+    let ticketed = walker.walk(&plan);
+    let ticketed = ticketed.map_err(|it| corrections::blame(it, &walker.relations, topics))?;
     let (follows, inherited) = time::inherited(&ticketed, &walker.relations, topics).unzip();
     let mut result = ticketed.clone().without_ticket()?;
     check::check_emit(walker.emit, result.growth)?;

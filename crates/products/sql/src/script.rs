@@ -94,6 +94,14 @@ impl Default for Script {
 }
 
 impl Script {
+    /// Its views and `INSERT`s, ready to be planned.
+    pub(crate) fn views(&self) -> impl Iterator<Item = View> {
+        self.views.iter().cloned().map(|mut view| {
+            view.topics = self.catalog.topics();
+            view
+        })
+    }
+
     /// Plans statements that come in any order. `schemas` stands in for the registry, by subject.
     ///
     /// A statement that uses a failed one is skipped, so each mistake gives one error.

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use super::Clock;
+use super::doubts::Doubts;
 use crate::limits::STRETCH_BYTES;
 use crate::log::TopicPartition;
 
@@ -16,7 +17,9 @@ struct Stretch {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Partition {
     pub(super) place: TopicPartition,
+    /// It judges the next event. It includes the leaps that are in doubt.
     pub(super) watermark: i64,
+    pub(super) doubts: Doubts,
     /// The wall clock at its last event.
     pub(super) active_at: i64,
     pub(super) is_at_end: bool,
@@ -30,6 +33,7 @@ impl Partition {
         Self {
             place,
             watermark: Clock::START,
+            doubts: Doubts::default(),
             active_at: now,
             is_at_end: false,
             is_idle: false,
@@ -51,6 +55,21 @@ impl Partition {
             _ => self.ahead.push_back(Stretch { watermark, bytes }),
         }
         before
+    }
+
+    /// The watermark that can't fall.
+    pub(super) fn trusted(&self) -> i64 {
+        let leap = self.doubts.leaps.first();
+        leap.map_or(self.watermark, |leap| leap.from)
+    }
+
+    /// Returns to the watermark before a false leap.
+    pub(super) fn go_back(&mut self, watermark: i64) {
+        self.watermark = watermark;
+        let later = self.ahead.iter_mut().rev();
+        for stretch in later.take_while(|it| it.watermark > watermark) {
+            stretch.watermark = watermark;
+        }
     }
 
     /// Stops counting the records that the job's watermark has reached.

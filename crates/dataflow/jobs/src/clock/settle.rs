@@ -27,7 +27,7 @@ impl Mark {
     fn is_settled(&self, clock: &Clock) -> bool {
         let idle = clock.timing.idle.filter(|idle| *idle <= SETTLE_TIME_MAX);
         let waited = clock.looked_at.saturating_sub(self.at);
-        clock.watermark >= self.highest || idle.is_none_or(|idle| waited >= super::ms(idle))
+        clock.early >= self.highest || idle.is_none_or(|idle| waited >= super::ms(idle))
     }
 }
 

@@ -42,6 +42,7 @@ const CLOCK: Lines = Lines {
     key: b"clock",
     words: 2,
 };
+const CLOCK_DOUBTS: &[u8] = b"time doubts";
 const STAMP: &[u8] = b"stamp";
 /// Counts since the job was created.
 pub(crate) const LATE: &[u8] = b"late";
@@ -131,8 +132,10 @@ impl StateStore {
             state_store.progress = progress.ok_or_else(|| state_store.unreadable(range.end))?;
         }
         if let Some(clock) = CLOCK.get(&state_store.runtime) {
-            state_store.clock =
-                Clock::decode(&clock).ok_or_else(|| state_store.unreadable(range.end))?;
+            let doubts = state_store.runtime.get(CLOCK_DOUBTS).unwrap_or_default();
+            let clock =
+                Clock::decode(&clock).and_then(|mut it| it.decode_doubts(doubts).map(|()| it));
+            state_store.clock = clock.ok_or_else(|| state_store.unreadable(range.end))?;
         }
         Ok(state_store)
     }
@@ -229,6 +232,11 @@ impl StateStore {
         PROGRESS.put(&mut self.runtime, &self.progress.encode(), is_split);
         if self.clock.is_used() {
             CLOCK.put(&mut self.runtime, &self.clock.encode(), is_split);
+            let doubts = self.clock.encode_doubts();
+            let doubts = Some(doubts.as_bytes()).filter(|it| !it.is_empty());
+            if self.runtime.get(CLOCK_DOUBTS) != doubts {
+                self.runtime.set(CLOCK_DOUBTS, doubts);
+            }
         }
     }
 
@@ -330,7 +338,7 @@ impl StateStore {
 
     /// `None` if the job doesn't follow event time.
     pub(crate) fn event_time(&self) -> Option<EventTime> {
-        let watermark = self.clock.watermark();
+        let watermark = self.clock.reported();
         self.clock.is_used().then(|| EventTime {
             watermark: (watermark != Clock::START).then_some(watermark),
             waits_for: self.clock.waits_for().cloned(),

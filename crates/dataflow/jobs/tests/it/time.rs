@@ -37,10 +37,10 @@ impl Body for &Sorter {
 
     fn timing(&self) -> Timing {
         Timing {
-            relays: Vec::new(),
             topics: vec!["a".into(), "b".into()],
             idle: self.idle,
             awaits_first_events: self.awaits_first_events,
+            ..Timing::default()
         }
     }
 

@@ -8,7 +8,9 @@ use mainstem_syntax::statement::WithOptions;
 
 pub(super) fn take(options: &mut WithOptions, from: &TopicSchema) -> Result<LakeForm, SqlError> {
     let mut form = LakeForm::default();
-    if options.choose("mode", &[("append", false), ("upsert", true)])? == Some(true) {
+    let upserts = options.choose("mode", &[("append", false), ("upsert", true)])?;
+    // Appended, a corrected window would count twice.
+    if upserts.unwrap_or(from.has_corrections) {
         let key = from
             .closed
             .as_ref()

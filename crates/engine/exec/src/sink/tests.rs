@@ -35,6 +35,7 @@ pub(super) fn rows(column: &str, primary_key: &[usize]) -> TopicSchema {
         fallbacks: BTreeMap::new(),
         computed: BTreeMap::new(),
         closed: None,
+        has_corrections: false,
         follows: None,
         has_hidden_key: false,
         watermark: None,
@@ -130,6 +131,21 @@ fn what_would_lose_a_change_is_refused() {
     assert!(error.message.contains("these rows have none"));
     let error = sink_of(rows("_deleted", &[]), S3).expect_err("two columns");
     assert!(error.message.contains("adds the column _deleted"));
+}
+
+#[test]
+fn a_lake_upserts_corrected_windows_unless_it_is_told_to_append() {
+    let windows = TopicSchema {
+        has_corrections: true,
+        ..rows("window_start", &[0])
+    };
+    for (option, appends) in [("", false), (", mode = 'append'", true)] {
+        let sink = sink_of(windows.clone(), &format!("{LAKE}{option}")).unwrap();
+        assert_eq!(
+            sink.lake_form.mode == mainstem_sinks::LakeMode::Append,
+            appends
+        );
+    }
 }
 
 #[test]

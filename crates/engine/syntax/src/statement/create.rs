@@ -190,6 +190,7 @@ fn declaration(
         computed: BTreeMap::new(),
         watermark: None,
         closed: None,
+        has_corrections: false,
         follows: None,
         has_hidden_key: false,
     };

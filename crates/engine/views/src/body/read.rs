@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use datafusion::arrow::error::ArrowError;
 use mainstem_client::RecordList;
-use mainstem_jobs::{Clock, LogTopic, Output, Threads};
+use mainstem_jobs::{Clock, EventStamp, LogTopic, Output, Threads};
 use mainstem_protocol::Str;
 
 use super::ViewBody;
@@ -33,7 +33,9 @@ impl ViewBody {
         for (((_, decoder), source), origins) in sources.zip(&mut self.origins) {
             let (changes, fates) = decoder.read_all(records, threads, &|| source.decoder())?;
             if source.is_timed && !lowest.is_empty() {
-                for (at, own) in fates.watermarks {
+                let delay = source.schema.watermark.map_or(0, |it| it.delay);
+                for (at, watermark) in fates.watermarks {
+                    let own = EventStamp { watermark, delay };
                     lowest[at] = Some(own.min(lowest[at].unwrap_or(own)));
                 }
             }
@@ -44,8 +46,8 @@ impl ViewBody {
         for (at, cause) in broken {
             output.reject(&records.get(at).expect("it was read"), cause.into());
         }
-        let observe = |(own, record): (Option<i64>, _)| {
-            own.map_or(Clock::START, |own| clock.observe(&record, own))
+        let observe = |(own, record): (Option<EventStamp>, _)| {
+            own.map_or(Clock::START, |own| clock.judge(&record, own))
         };
         let by_record = Vec::from_iter(lowest.into_iter().zip(records.iter()).map(observe));
         let decoded = read
@@ -127,6 +129,7 @@ impl ViewBody {
             now: clock.now(),
             watermark_before: clock.watermark(),
             watermark: clock.advance(),
+            early: clock.early(),
             lateness: self.lateness,
             dedupe_within: self.dedupe_within,
         }

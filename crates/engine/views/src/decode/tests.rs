@@ -27,6 +27,7 @@ fn schema(format: Format, columns: &[(&str, ColumnType, bool)]) -> TopicSchema {
         computed: Default::default(),
         watermark: None,
         closed: None,
+        has_corrections: false,
         follows: None,
         has_hidden_key: false,
         time_unit: TimestampUnit::Milliseconds,

@@ -36,6 +36,7 @@ fn table() -> LatestRows {
         computed: Default::default(),
         watermark: None,
         closed: None,
+        has_corrections: false,
         follows: None,
         has_hidden_key: false,
         time_unit: TimestampUnit::Milliseconds,

@@ -161,6 +161,28 @@ impl Aggregate {
         self.store_groups(&groups, flow)
     }
 
+    /// The same, but only the groups with a key before `end` are in the result.
+    pub(super) fn apply_before(
+        &self,
+        changes: Option<&Changes>,
+        end: &[u8],
+        flow: &mut Flow<'_>,
+    ) -> Result<Changes, StepError> {
+        let mut groups = self.changed(changes, flow.state)?;
+        for (key, group) in &mut groups {
+            self.refresh(key, group, flow.state)?;
+        }
+        let hidden = groups.split_off(groups.partition_point(|(key, _)| &key[..] < end));
+        let entry = |(key, group): (_, Group)| {
+            (
+                key,
+                (group.rows != 0).then(|| SmallBytes::new(&group.written())),
+            )
+        };
+        flow.state.set_all(hidden.into_iter().map(entry).collect());
+        self.store_groups(&groups, flow)
+    }
+
     /// Stores added rows without computing results.
     pub(super) fn accumulate(
         &self,

@@ -1,14 +1,20 @@
 //! Results per window. The keys of the state start with the window, so closed windows are its first entries and need no other index.
 
+mod shown;
+
+use bytes::Bytes;
 use datafusion::arrow::array::{AsArray, BooleanArray, RecordBatch};
 use datafusion::arrow::buffer::BooleanBuffer;
 use datafusion::arrow::compute::{filter_record_batch, sort_to_indices, take_record_batch};
 use datafusion::arrow::datatypes::TimestampMicrosecondType;
 use datafusion::arrow::error::ArrowError;
 use mainstem_jobs::SmallBytes;
+use mainstem_rows::codec::Corrupt;
 use mainstem_syntax::statement::Emit;
 
+use super::store::PREFIX;
 use super::{Aggregate, Changes, Flow, KeyedStage, RowStore, StepError, Tickets, Timers, Touched};
+use shown::ShownWindows;
 
 /// Where a stage finds the window of a row, and when that closes.
 #[derive(Clone, Copy, Debug)]
@@ -20,6 +26,8 @@ pub struct Closing {
     /// A window is closed once the watermark reaches that column plus so many microseconds.
     pub delay: i64,
     pub emit: Emit,
+    /// With [`Emit::Changes`]: true if a window has no result before the early watermark reaches it.
+    pub corrects: bool,
 }
 
 pub struct Windowed {
@@ -89,12 +97,28 @@ impl Closing {
                 totals.results(closed, flow)
             }
             Emit::Changes => {
-                let changed = totals.apply(changes, flow)?;
+                let changed = match self.corrects {
+                    true => self.corrected(totals, changes, flow)?,
+                    false => totals.apply(changes, flow)?,
+                };
                 close(totals.store, flow)?;
                 close(totals.store + 1, flow)?;
                 Ok(changed)
             }
         }
+    }
+
+    fn corrected(
+        self,
+        totals: &Aggregate,
+        changes: Option<&Changes>,
+        flow: &mut Flow<'_>,
+    ) -> Result<Changes, StepError> {
+        let shown = ShownWindows::read(totals.store, flow.state);
+        let corrections = totals.apply_before(changes, shown.end(), flow)?;
+        let due = shown.extend(flow, self.delay, |entry| entry.get(PREFIX..).ok_or(Corrupt))?;
+        let parts = [corrections, totals.results(due, flow)?];
+        Ok(Changes::concat(&totals.schema, &parts)?)
     }
 }
 
@@ -103,8 +127,8 @@ pub struct WindowRows {
     /// The columns of the relation that are stored.
     pub columns: Vec<usize>,
     pub store: RowStore,
-    /// Reads the same entries as `store`.
-    pub timers: Timers,
+    /// The number of `store`.
+    pub number: u16,
     /// Its only input is `store`.
     pub keyed: KeyedStage,
     /// The column of the result that has the window.
@@ -118,30 +142,38 @@ impl WindowRows {
         changes: Option<Changes>,
         flow: &mut Flow<'_>,
     ) -> Result<Changes, StepError> {
-        let touched = match changes {
+        let mut touched = match changes {
             Some(changes) => self
                 .store
                 .apply(flow.state, &changes.project(&self.columns)?)?,
             None => Vec::new(),
         };
+        if closing.corrects {
+            let shown = ShownWindows::read(self.number, flow.state);
+            touched.retain(|entry| &entry.key[..] < shown.end());
+            let due = shown.extend(flow, closing.delay, |entry| self.keyed.key_of(entry))?;
+            touched.extend(due.iter().map(arriving));
+        }
+        let timers = Timers::new(self.number);
         if closing.emit == Emit::Changes {
             let changed = self.keyed.compute(&[touched], flow)?;
-            self.timers
-                .take_entries(flow, closing.delay, |entry| Ok(entry))?;
+            timers.take_entries(flow, closing.delay, |entry| Ok(entry))?;
             return Ok(changed);
         }
-        let closed = self
-            .timers
-            .take_entries(flow, closing.delay, |entry| self.keyed.key_of(entry))?;
-        // For the plan, all rows of a closed window arrive at once.
-        let closed = closed.into_iter().map(|(key, value)| Touched {
-            key: SmallBytes::new(&key),
-            before: None,
-            now: Some(SmallBytes::new(&value)),
-        });
+        let closed = timers.take_entries(flow, closing.delay, |entry| self.keyed.key_of(entry))?;
+        let closed = closed.iter().map(arriving);
         let mut result = self.keyed.compute(&[closed.collect()], flow)?;
         let order = sort_to_indices(result.added.column(self.order), None, None)?;
         result.added = take_record_batch(&result.added, &order)?;
         Ok(result)
+    }
+}
+
+/// For the plan, all rows of a window arrive at once.
+fn arriving((key, value): &(Bytes, Bytes)) -> Touched {
+    Touched {
+        key: SmallBytes::new(key),
+        before: None,
+        now: Some(SmallBytes::new(value)),
     }
 }

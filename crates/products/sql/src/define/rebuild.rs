@@ -9,7 +9,7 @@ use mainstem_exec::sink::Destination;
 use mainstem_jobs::{dead_letter_topic, late_topic};
 use mainstem_rows::schema::{Column, ColumnType, TopicSchema, identifier};
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{ObjectKind, Statement, same_text};
+use mainstem_syntax::statement::{Emit, ObjectKind, Statement, same_text};
 use mainstem_views::pipeline::QueryInput;
 
 use crate::catalog::definitions::{Catalog, Definition};
@@ -243,7 +243,8 @@ fn define(
             let may_store = |it: &str| has_stored(it) || catalog.is_loaded(it);
             let edition = match same_text(&old.statement, text) && has_plain_lookup(job, before) {
                 true => Edition::Incremental,
-                false => Edition::Complete,
+                false if has_final_windows(job, before) => Edition::Complete,
+                false => Edition::Correcting,
             };
             let (new, query) = draft.view_storing(&name, query, (options, edition), &may_store)?;
             check_dead_letters(&new, catalog)?;
@@ -261,6 +262,13 @@ fn has_plain_lookup(job: (&str, &Definition), catalog: &Catalog) -> bool {
     view.is_ok_and(|it| {
         it.edition < Edition::Complete && it.plan().is_ok_and(|it| it.0.has_lookup())
     })
+}
+
+/// True if a view writes each window once, although its query has no `EMIT FINAL`. Its readers rely on that, so its later versions do the same.
+fn has_final_windows(job: (&str, &Definition), catalog: &Catalog) -> bool {
+    let view = || Subject::of(job, catalog).and_then(Subject::into_view);
+    job.1.schema.as_ref().is_some_and(|it| it.closed.is_some())
+        && view().is_ok_and(|it| Emit::of(&it.query).is_none())
 }
 
 /// Plans a stored statement for its new inputs.

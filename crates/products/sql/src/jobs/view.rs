@@ -22,7 +22,7 @@ use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_rows::schema::{Format, TopicSchema};
 use mainstem_security::Files;
-use mainstem_syntax::error::{ErrorClass, SqlError};
+use mainstem_syntax::error::{ErrorClass, SqlError, TextSpan};
 use mainstem_syntax::limits::SPAN_DAYS_MAX;
 use mainstem_syntax::statement::{
     FunctionService, Name, WithOptions, locate_calls, relations, span,
@@ -51,8 +51,10 @@ pub(crate) struct View {
     dedupe_within: Option<i64>,
     /// How long joins and distinct aggregates store the rows of a source, in microseconds.
     pub(crate) ttl: Option<i64>,
-    /// When a silent partition stops holding the watermark back. `None`: never.
+    /// When a silent partition becomes idle. `None`: never.
     pub(crate) idle: Option<Duration>,
+    /// See [`ViewBody::has_idle_timeout`].
+    has_idle_timeout: bool,
     pub(crate) query: Box<ast::Query>,
     /// The functions that services compute. Only an `INSERT` has any.
     pub(crate) services: Vec<FunctionService>,
@@ -139,7 +141,9 @@ impl View {
         let lateness = options.span("lateness")?.unwrap_or(0);
         let dedupe_within = options.span("dedupe.within")?;
         let ttl = state_ttl(&mut options)?;
-        let idle = idle_time(&mut options)?;
+        let timeout = options.take("idle.timeout");
+        let has_idle_timeout = timeout.is_some();
+        let idle = timeout.map_or(Ok(Some(IDLE_TIME)), idle_time)?;
         let reconcile = mainstem_exec::view_ends::interval(&mut options)?;
         options.finish()?;
         Ok(Self {
@@ -151,6 +155,7 @@ impl View {
             dedupe_within,
             ttl,
             idle,
+            has_idle_timeout,
             query,
             services: Vec::new(),
             topics,
@@ -160,7 +165,7 @@ impl View {
             retention: None,
             commit_group: None,
             surroundings: Surroundings::default(),
-            edition: Edition::Complete,
+            edition: Edition::Correcting,
             stores_sources: false,
         })
     }
@@ -207,8 +212,17 @@ impl View {
     }
 
     pub(crate) fn rules(&self) -> Rules {
+        // With a timeout, nothing is left to correct. The others need a result that is no TABLE.
+        let is_final = self.has_idle_timeout
+            || self.retention.is_some()
+            || self.into.is_some()
+            || self.flink.is_some();
         Rules {
-            edition: self.edition,
+            edition: match is_final {
+                true => self.edition.min(Edition::Complete),
+                false => self.edition,
+            },
+            corrects: false,
             ttl: self.ttl,
             services: self.services.clone(),
             is_insert: self.into.is_some(),
@@ -263,6 +277,7 @@ impl View {
             body.set_key(key);
         }
         (body.lateness, body.idle) = (self.lateness, self.idle);
+        body.has_idle_timeout = self.has_idle_timeout;
         body.dedupe_within = self.dedupe_within;
         self.check_late_topic(&body)?;
         result.format = self.format;
@@ -443,10 +458,7 @@ fn state_ttl(options: &mut WithOptions) -> Result<Option<i64>, SqlError> {
     }
 }
 
-fn idle_time(options: &mut WithOptions) -> Result<Option<Duration>, SqlError> {
-    let Some((text, place)) = options.take("idle.timeout") else {
-        return Ok(Some(IDLE_TIME));
-    };
+fn idle_time((text, place): (String, Option<TextSpan>)) -> Result<Option<Duration>, SqlError> {
     if text.eq_ignore_ascii_case("off") {
         return Ok(None);
     }

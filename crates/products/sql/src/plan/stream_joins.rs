@@ -54,7 +54,7 @@ impl Walker {
             relations: self.relations.len(),
             stages: self.stages.len(),
         };
-        if self.edition == Edition::Complete {
+        if self.edition >= Edition::Complete {
             self.stream_join = StreamJoin::Searching;
         }
         let input = self.walk(input)?;
@@ -123,7 +123,7 @@ impl Walker {
         let drops = matches!(join.join_type, Inner | LeftSemi | RightSemi);
         let side = self
             .stream_side(join)
-            .filter(|_| drops && self.edition == Edition::Complete);
+            .filter(|_| drops && self.edition >= Edition::Complete);
         let stream = side.map(|at| sides[at]).filter(|it| !it.growth.is_bounded);
         stream.is_some_and(
             |stream| match stream.ticket().map(|at| &stream.columns[at]) {

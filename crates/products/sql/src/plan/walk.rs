@@ -66,6 +66,8 @@ pub(super) struct Walker {
     pub(super) relations: Vec<Relation>,
     pub(super) stages: Vec<Spec>,
     pub(super) emit: Option<Emit>,
+    /// See [`super::Rules::corrects`].
+    pub(super) corrects: bool,
     /// The keys of the query's `DISTINCT ON` clauses.
     pub(super) distinct_on: Vec<BTreeSet<String>>,
     /// Set on the way from a filter down to its ranking function, which takes it.

@@ -7,7 +7,7 @@ use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Emit;
 use mainstem_views::planned::Explained;
 use mainstem_views::stage::{
-    Aggregate, KeyedInput, KeyedStage, RowStore, Runner, Timers, WindowRows, WindowState, Windowed,
+    Aggregate, KeyedInput, KeyedStage, RowStore, Runner, WindowRows, WindowState, Windowed,
 };
 
 use super::describe::names;
@@ -21,11 +21,11 @@ impl PerWindow {
             Stored::Totals(calls) => format!("{calls:?}"),
             Stored::Rows { columns, .. } => format!("rows {columns:?}"),
         };
-        format!(
-            "windows {:?} -> {stored} {}",
-            self.key,
-            self.closing.emit.clause()
-        )
+        let emit = match self.closing.corrects {
+            true => "corrected",
+            false => self.closing.emit.clause(),
+        };
+        format!("windows {:?} -> {stored} {emit}", self.key,)
     }
 
     /// `schema` has the columns of the result. The stage uses the stores `store` and `store + 1`.
@@ -70,7 +70,7 @@ impl PerWindow {
                 WindowState::Rows(Box::new(WindowRows {
                     columns: columns.clone(),
                     store: rows,
-                    timers: Timers::new(store),
+                    number: store,
                     keyed,
                     order: *order,
                 }))
@@ -132,6 +132,9 @@ impl PerWindow {
         };
         let written = match self.closing.emit {
             Emit::Final => "once, when the watermark closes it",
+            Emit::Changes if self.closing.corrects => {
+                "when all partitions but the idle ones have passed it, and again for events of those"
+            }
             Emit::Changes => "at each change, until the watermark closes it",
         };
         Explained {

@@ -204,6 +204,7 @@ impl Walker {
             ticket,
             delay: time.trail.saturating_add(1),
             emit: self.emit.unwrap_or(Emit::Final),
+            corrects: self.corrects && self.emit == Some(Emit::Changes),
         }
     }
 

@@ -84,8 +84,7 @@ impl SimulationSetup {
 impl ScriptSimulation {
     pub fn new(script: &Script) -> Result<Self, SqlError> {
         let mut left = Vec::new();
-        for mut view in script.views.iter().cloned() {
-            view.topics = script.catalog.topics();
+        for view in script.views() {
             let (body, result) = view.plan()?;
             left.push(Prepared {
                 job: view.job(&body),
@@ -250,7 +249,11 @@ impl Body for Staged<'_> {
     type Error = BodyError;
 
     fn timing(&self) -> Timing {
-        self.prepared.body().timing()
+        // A test's events can have any time, whatever the simulated wall clock shows.
+        Timing {
+            doubts_future: false,
+            ..self.prepared.body().timing()
+        }
     }
 
     fn is_unfinished(&self, state: &JobState) -> bool {

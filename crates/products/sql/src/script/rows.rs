@@ -93,6 +93,7 @@ fn cell(column_type: ColumnType, time_unit: TimestampUnit, json: &str) -> Option
         computed: BTreeMap::new(),
         watermark: None,
         closed: None,
+        has_corrections: false,
         follows: None,
         has_hidden_key: false,
     });

@@ -34,6 +34,7 @@ mod hostile;
 mod layouts;
 mod meaning;
 mod nested;
+mod quiet;
 mod ranks;
 mod replay;
 mod running;

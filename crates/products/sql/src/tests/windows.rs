@@ -82,6 +82,38 @@ fn windows_equal_the_batch_answer_without_late_rows() {
 }
 
 #[test]
+fn windows_that_can_be_corrected_are_written_once_if_no_partition_is_idle() {
+    let (mut rng, mut corrected) = (SeededRng::new(3), 0);
+    for sql in queries() {
+        let view = Running::correcting(sql);
+        if view.schema.has_corrections {
+            corrected += 1;
+            let records = events(&mut rng, 2);
+            let (view, wanted) = (
+                feed(view, &records, 8, &mut rng),
+                batch_answer(sql, &records),
+            );
+            assert_eq!(rows(&view.written), wanted, "{sql}");
+            assert_eq!(view.written.len(), wanted.len(), "{sql}");
+        }
+    }
+    assert!(corrected > 5, "{corrected}");
+}
+
+#[test]
+fn many_windows_that_can_be_corrected_appear_in_several_steps() {
+    let sql = "SELECT window_start, id, sum(count(*)) OVER (PARTITION BY window_start) AS n FROM {tumble} WHERE {open} GROUP BY 1, 2";
+    let mut view = Running::correcting(sql);
+    let records: Vec<Record> = (0..300).map(|id| event(id, 0, id * 1500)).collect();
+    view.step(&records);
+    view.room = 8000;
+    assert!(view.step(&[event(-1, 0, END), event(-2, 1, END)]) > 5);
+    assert_eq!(rows(&view.written), batch_answer(sql, &records));
+    assert_eq!(view.written.len(), records.len());
+    assert_eq!(view.entries(), 3, "the layout, and a key for each stage");
+}
+
+#[test]
 fn a_window_closes_exactly_when_the_watermark_reaches_its_end() {
     // The window ends at 10 s, and the watermark trails by 5 s.
     for (lateness, closing) in [(0, 15_000), (2_000_000, 17_000)] {

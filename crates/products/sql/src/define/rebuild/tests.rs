@@ -11,9 +11,9 @@ fn statement(text: &str) -> Statement {
 }
 
 /// The view is as release 0.5 has stored it.
-fn stored() -> Catalog {
+fn stored(sales: &str, view: &str) -> Catalog {
     let mut catalog = Catalog::default();
-    for (name, text) in [("sales", SALES), ("products", PRODUCTS), ("v", VIEW)] {
+    for (name, text) in [("sales", sales), ("products", PRODUCTS), ("v", view)] {
         let draft = Draft {
             statement: text,
             directory: ".".as_ref(),
@@ -49,12 +49,32 @@ fn a_stored_join_stays_a_lookup_until_its_statement_changes() {
     ] {
         let new = statement(text);
         let statements = Statements::from([(root, (&new, text))]);
-        let (steps, _) = plan(&[root], &statements, &stored(), Readers::Rebuilt).unwrap();
+        let (steps, _) =
+            plan(&[root], &statements, &stored(SALES, VIEW), Readers::Rebuilt).unwrap();
         let view = steps.iter().find(|it| it.name == "v").unwrap();
         assert_eq!(
             view.query.as_ref().unwrap().body.has_lookup(),
             is_lookup,
             "{text}"
         );
+    }
+}
+
+#[test]
+fn stored_windows_stay_append_only_until_emit_final_is_removed() {
+    let sales = "CREATE SOURCE sales (cents BIGINT, at TIMESTAMP, WATERMARK FOR at AS at)";
+    let view = "CREATE MATERIALIZED VIEW v AS SELECT window_start, sum(cents) AS cents FROM TUMBLE(sales, at, INTERVAL '1' DAY) GROUP BY 1";
+    let (changed, fixed) = (view.replace("sum", "max"), format!("{view} EMIT FINAL"));
+    for (old, root, text, is_table) in [
+        (view, "sales", sales, false),
+        (view, "v", &changed, false),
+        (&fixed, "v", view, true),
+    ] {
+        let new = statement(text);
+        let statements = Statements::from([(root, (&new, text))]);
+        let (steps, _) = plan(&[root], &statements, &stored(sales, old), Readers::Rebuilt).unwrap();
+        let view = steps.iter().find(|it| it.name == "v").unwrap();
+        let result = &view.query.as_ref().unwrap().result;
+        assert_eq!(result.is_table(), is_table, "{old} {text}");
     }
 }

@@ -13,6 +13,7 @@ fn every_view_reads_the_state_of_earlier_versions() {
     check("layouts.txt", &[Edition::PostgreSql, Edition::DataFusion]);
     check("layouts-incremental.txt", &[Edition::Incremental]);
     check("layouts-complete.txt", &[Edition::Complete]);
+    check("layouts-correcting.txt", &[Edition::Correcting]);
 }
 
 /// `UPDATE=1` fills in the layout of a new query. It never changes one.

@@ -178,6 +178,11 @@ impl Running {
         Self::by(sql, &topics(), edition.into())
     }
 
+    /// Plans as for a new view.
+    pub(super) fn correcting(sql: &str) -> Self {
+        Self::by(sql, &topics(), Edition::Correcting.into())
+    }
+
     fn by(sql: &str, topics: &BTreeMap<String, TopicSchema>, rules: Rules) -> Self {
         let (body, schema) =
             plan::view_by(&query(sql, "").expect(sql), topics, "v", rules).expect(sql);
