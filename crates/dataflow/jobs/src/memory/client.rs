@@ -19,7 +19,7 @@ use crate::log::{JobLog, LogError, LogTopic, PartitionOffsets, ReopenableLog, To
 use crate::points::{CommitPointEntry, PointIndex};
 
 /// How long a call takes.
-const CALL: Duration = Duration::from_millis(1);
+pub(super) const CALL: Duration = Duration::from_millis(1);
 /// Records of a poll, and of one that gets a small piece.
 const POLL_MAX: usize = 10_000;
 const PIECE_MAX: u64 = 5;

@@ -9,6 +9,7 @@ use mainstem_client::cut::{MarkerKind, TailSource, TransactionalBatch};
 use mainstem_protocol::Str;
 
 use super::alarm::pass;
+use super::client::CALL;
 use super::{Marker, MemoryLog};
 use crate::clock::ms;
 use crate::log::{PartitionOffsets, TopicPartition};
@@ -36,6 +37,12 @@ impl MemoryLog {
             });
         }
         contents.append(place, record, true);
+    }
+
+    /// A request takes time, and others run meanwhile.
+    async fn request(&self) {
+        self.advance(CALL);
+        pass().await;
     }
 
     /// Ends the open transaction of a producer. `delay` gives the time until each of its markers is written.
@@ -68,7 +75,7 @@ impl TailSource for MemoryLog {
     ) -> Result<PartitionOffsets, Infallible> {
         let mut ends = PartitionOffsets::new();
         for place in places {
-            pass().await;
+            self.request().await;
             ends.extend(
                 self.contents()
                     .partition(place)
@@ -83,7 +90,7 @@ impl TailSource for MemoryLog {
         place: &TopicPartition,
         offset: i64,
     ) -> Result<(Vec<TransactionalBatch>, i64), Infallible> {
-        pass().await;
+        self.request().await;
         let mut contents = self.contents();
         let found = contents.partition(place).filter(|it| offset < it.end());
         Ok(found.map_or((Vec::new(), offset + 1), |it| {
@@ -92,7 +99,7 @@ impl TailSource for MemoryLog {
     }
 
     async fn committing(&mut self, producers: &BTreeSet<i64>) -> Result<BTreeSet<i64>, Infallible> {
-        pass().await;
+        self.request().await;
         let contents = self.contents();
         let unmarked = contents.markers.iter().filter_map(|it| it.producer);
         let committed = unmarked.filter(|it| matches!(it.1, Some(MarkerKind::Commit(_))));

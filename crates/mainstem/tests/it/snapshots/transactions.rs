@@ -47,6 +47,7 @@ fn a_query_reads_a_committed_transaction_past_an_open_one() {
     ];
     block_on(async || {
         let mut scene = Scene::new().await;
+        scene.node.must("topic create events --partitions 1");
         ask(&mut scene.scanning, "CREATE SOURCE events (id INT, n INT)")
             .await
             .unwrap();
@@ -119,7 +120,7 @@ fn no_reader_sees_a_part_while_producers_always_overlap() {
         let statements = format!(
             "CREATE SOURCE moves (id INT, n INT);
             CREATE MATERIALIZED VIEW total AS SELECT count(*) AS moves, coalesce(sum(n), 0) AS n FROM moves;
-            CREATE SINK copy FROM moves WITH (connector = 'sqlite', path = '{}')",
+            CREATE SINK copy FROM moves WITH (connector = 'sqlite', path = '{}', table = 'moves')",
             path.display()
         );
         succeeded(sql(&node, &["--wait"], &statements));
