@@ -32,6 +32,8 @@ const VIEWS: [(&str, &[&str]); 5] = [
     ("paid", &["debits"]),
 ];
 const ACCOUNTS: u64 = 10;
+/// Ends after all records, also of added partitions.
+const WHOLE: [i64; 32] = [i64::MAX; 32];
 
 /// A transfer has the payer as its key, and the payee as its value. The views are tables of numbers.
 struct View(&'static str);
@@ -230,7 +232,7 @@ impl Bank {
     /// Every transfer counts once, and every total was 0.
     fn check(&self, context: &str) {
         let all = self.transfers.get();
-        let sums = ["credits", "debits", "balances"].map(|it| self.sum(it, &[i64::MAX; 2]));
+        let sums = ["credits", "debits", "balances"].map(|it| self.sum(it, &WHOLE));
         assert_eq!(sums, [all, -all, 0], "{context}");
         let totals = self.totals();
         assert!(
@@ -292,7 +294,7 @@ fn a_slow_view_delays_only_its_dependents() {
                 worker.statuses[0].catch_up().await;
                 bank.log.advance(Duration::from_millis(500));
             }
-            assert_eq!(bank.sum("credits", &[i64::MAX; 2]), 170);
+            assert_eq!(bank.sum("credits", &WHOLE), 170);
             assert_eq!(bank.totals().len(), totals);
             assert!(worker.statuses[1].lag() > 100, "the lag comes from the log");
             if compacts {
@@ -421,7 +423,7 @@ fn views_that_end_together_stop_after_one_epoch() {
             let before = count();
             bank.transfer(20).await;
             worker.statuses[1].catch_up().await;
-            let sums = ["balances", "debits"].map(|it| bank.sum(it, &[i64::MAX; 2]));
+            let sums = ["balances", "debits"].map(|it| bank.sum(it, &WHOLE));
             assert_eq!(
                 (count(), sums),
                 (before, [0, -bank.transfers.get()]),

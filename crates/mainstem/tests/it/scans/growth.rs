@@ -175,10 +175,16 @@ fn the_newest_version_wins_after_partitions_were_added() {
             .run("INSERT INTO t VALUES (7, 6), (8, 6), (9, 6)")
             .await;
         table.rows.extend([7, 8, 9].map(|id| (id, 6)));
-        table
-            .run("CREATE OR REPLACE MATERIALIZED VIEW early AS SELECT id, n + 0 AS n FROM t")
-            .await;
+        for n in ["n + 1", "n"] {
+            let view = format!("MATERIALIZED VIEW early AS SELECT id, {n} AS n FROM t");
+            table
+                .run(&format!("CREATE OR REPLACE CONFIRMED {view}"))
+                .await;
+        }
+        table.produce(7, Some(7), 5).await;
         table.add_readers("late").await;
         table.check("new readers").await;
+        let [last, _] = table.scene.both("SELECT max(_partition) FROM early").await;
+        assert_eq!(last.values, "0");
     });
 }

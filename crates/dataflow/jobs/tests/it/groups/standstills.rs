@@ -7,7 +7,7 @@ use futures::future::select;
 use mainstem_jobs::{Faults, Job, JobLog, JobStatus, run_in};
 use mainstem_problem::describe;
 
-use super::{Bank, VIEWS, View, Worker};
+use super::{Bank, VIEWS, View, WHOLE, Worker};
 use crate::time::pass;
 
 /// Places in [`VIEWS`].
@@ -26,7 +26,7 @@ impl Bank {
     }
 
     fn credits(&self) -> i64 {
-        self.sum("credits", &[i64::MAX; 2])
+        self.sum("credits", &WHOLE)
     }
 }
 
