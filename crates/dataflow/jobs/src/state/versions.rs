@@ -77,5 +77,5 @@ fn inherited(record: &BorrowedRecord<'_>) -> Option<(u16, i64)> {
     let (_, value) = headers.find(|it| it.0 == RecordVersion::HEADER)?;
     let mut words = str::from_utf8(value.as_deref()?).ok()?.split(' ');
     let is_own = words.next()?.parse() == Ok(record.growths);
-    Some((words.next()?.parse().ok()?, words.next()?.parse().ok()?)).filter(|_| is_own)
+    is_own.then_some((words.next()?.parse().ok()?, words.next()?.parse().ok()?))
 }
