@@ -194,10 +194,9 @@ pub(crate) async fn plan(
     }
     let (plan, processing) = processing::bind(lowered(plan, topics)?)?;
     let distinct_on = totals::distinct_on(&before);
-    let relations =
-        relations(&plan, topics, ttl.is_some() || !distinct_on.is_empty()).map_err(failed)?;
+    let needs_time = ttl.is_some() || !distinct_on.is_empty();
     let mut walker = Walker {
-        relations,
+        relations: relations(&plan, topics, needs_time).map_err(failed)?,
         stages: Vec::new(),
         processing: None,
         ranks: None,
@@ -211,8 +210,7 @@ pub(crate) async fn plan(
         stream_join: StreamJoin::Once,
     };
     walker.follow(processing);
-    let ticketed = walker.walk(&plan);
-    let ticketed = ticketed.map_err(|it| corrections::blame(it, &walker.relations, topics))?;
+    let ticketed = walker.walk(&plan).map_err(|it| walker.blame(it, topics))?;
     let (follows, inherited) = time::inherited(&ticketed, &walker.relations, topics).unzip();
     let mut result = ticketed.clone().without_ticket()?;
     check::check_emit(walker.emit, result.growth)?;

@@ -14,7 +14,7 @@ use mainstem_syntax::statement::Emit;
 use mainstem_views::planned::ViewPlan;
 use mainstem_views::stage::Stage;
 
-use super::walk::Relation;
+use super::walk::Walker;
 use super::{Rules, plan_now};
 
 pub(super) fn plan(
@@ -62,17 +62,19 @@ fn is_simple(plan: &ViewPlan) -> bool {
         && last.all(|it| matches!(it, Stage::Windowed(_) | Stage::Rows(_)))
 }
 
-/// Names the remedy if a query that reads corrected windows is refused.
-pub(super) fn blame(
-    error: SqlError,
-    relations: &[Relation],
-    topics: &BTreeMap<String, TopicSchema>,
-) -> SqlError {
-    let corrects = |it: &&Relation| topics.get(&it.name).is_some_and(|it| it.has_corrections);
-    match relations.iter().find(corrects) {
-        Some(Relation { name, .. }) => error.hint(format!(
-            "{name} corrects its windows, so it is a TABLE; for rows that never change, end its query with EMIT FINAL"
-        )),
-        None => error,
+impl Walker {
+    /// Names the remedy if a query that reads corrected windows is refused.
+    pub(super) fn blame(
+        &self,
+        error: SqlError,
+        topics: &BTreeMap<String, TopicSchema>,
+    ) -> SqlError {
+        let mut names = self.relations.iter().map(|it| &it.name);
+        match names.find(|name| topics.get(*name).is_some_and(|it| it.has_corrections)) {
+            Some(name) => error.hint(format!(
+                "{name} corrects its windows, so it is a TABLE; for rows that never change, end its query with EMIT FINAL"
+            )),
+            None => error,
+        }
     }
 }

@@ -131,7 +131,7 @@ impl Scene {
     fn act(&self, word: &str, rest: &str) {
         match (word, rest.split_once(' ')) {
             ("grow", Some((topic, count))) => {
-                self.log.create(topic, count.parse().expect("a count"))
+                self.log.create(topic, count.parse().expect("a count"));
             }
             ("pass", _) => self
                 .log
