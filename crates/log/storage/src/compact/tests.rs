@@ -392,11 +392,10 @@ fn the_start_of_the_compaction_lag_counts_from_the_write() {
 fn a_tombstone_stays_once_partitions_were_added() {
     let mut log = open(Arc::new(MemDisk::new()), OpenMode::default()).unwrap();
     let grown = mainstem_protocol::batch::first_epoch_after(1);
-    let filler = std::iter::repeat_n((grown, &b"filler"[..], Some(&b"value"[..])), 100);
-    let tombstones = [(0, &b"before"[..], None), (grown, b"after", None)];
-    for (epoch, key, value) in tombstones.into_iter().chain(filler) {
+    let filler = std::iter::repeat_n((grown, 3_u64, Some(&[0; 8][..])), 100);
+    for (epoch, key, value) in [(0, 1, None), (grown, 2, None)].into_iter().chain(filler) {
         let mut builder = BatchBuilder::new(BatchOptions::default());
-        builder.append(1, Some(key), value, &[]);
+        builder.append(1, Some(&key.to_be_bytes()), value, &[]);
         let batch = validate_internal(builder.build().unwrap(), 0).unwrap();
         log.append_as_leader(&batch, epoch, 1).unwrap();
     }

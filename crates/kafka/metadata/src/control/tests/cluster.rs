@@ -494,10 +494,9 @@ struct Trust {
 fn follow_change(complete: &mut BTreeSet<i32>, [old, new]: [&PartitionState; 2], trust: Trust) {
     let has_shrunk = old.replicas.iter().any(|id| !new.replicas.contains(id));
     let is_released = new.leader_epoch > old.leader_epoch && trust.has_broken;
-    assert_eq!(
-        new.leader_epoch,
-        old.leader_epoch + i32::from(new.leader != old.leader || has_shrunk || is_released)
-    );
+    let next = old.leader_epoch + i32::from(new.leader != old.leader || has_shrunk || is_released);
+    // Added partitions start the next range of epochs.
+    assert_eq!(new.leader_epoch, next.max(new.leader_epoch >> 22 << 22));
     assert_eq!(new.directories.len(), new.replicas.len());
     complete.retain(|id| new.replicas.contains(id));
     let was_eligible = old.isr.contains(&new.leader) || old.eligible_leaders.contains(&new.leader);

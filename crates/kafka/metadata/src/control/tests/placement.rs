@@ -100,6 +100,12 @@ fn added_partitions_continue_the_pattern() {
     assert_eq!(sorted_replicas(&cluster), "123 132 213 231 312 321");
     let partitions = &cluster.image.topic("t").expect("it exists").partitions;
     assert!(partitions.iter().all(|it| it.leader_epoch == 1 << 22));
+    // As a mirror, it stays ahead of the growths of its source.
+    for (count, of_source, wanted) in [(6, 0, 1), (6, 1, 2), (6, 1, 2), (7, 1, 3), (8, 5, 6)] {
+        let topic = cluster.image.topic("t").unwrap();
+        cluster.commit(&grow_mirror(&cluster.image, topic, (count, of_source)).unwrap());
+        assert_eq!(cluster.image.topic("t").unwrap().growths(), wanted);
+    }
 }
 
 #[test]
