@@ -1,8 +1,9 @@
 //! Sinks: places outside the log that topics are copied to.
 //!
-//! [`copy`] is the loop of all sinks. A product gives it a [`JobSink`], which decodes records and stores them, and a [`copy::OffsetStore`], which keeps positions
+//! [`copy`] is the loop of all sinks. A product gives it a [`JobSink`], which decodes records and stores them, and a [`book::OffsetStore`], which keeps positions
 //! and dead letters in the log. [`in_state`] is the book of SQL. [`outlet`] passes decoded records to a connector.
 
+pub(crate) mod book;
 pub(crate) mod copy;
 mod cuts;
 pub(crate) mod extent;

@@ -357,10 +357,8 @@ impl JobLog for MemoryClient {
         contents.write_markers(|it| it.id == id);
         let mut firsts = PartitionOffsets::new();
         for (place, _) in &written {
-            firsts.insert(
-                place.clone(),
-                contents.partition(place).map_or(0, |it| it.end()),
-            );
+            let end = contents.partition(place).map_or(0, |it| it.end());
+            firsts.insert(place.clone(), end);
         }
         let mut ends = firsts.clone();
         for (place, _) in &written {

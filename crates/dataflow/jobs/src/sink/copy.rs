@@ -7,94 +7,22 @@
 //!
 //! A database sink gets its records through [`Cuts`], and commits only where no transaction of its input is split.
 
+mod repeat;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use mainstem_client::cut::OffsetRanges;
 use mainstem_client::{Epochs, Record};
 use mainstem_problem::{Problem, ProblemKind};
 
+use super::book::{Moment, OffsetStore};
 use super::cuts::Cuts;
-use super::extent::{CommitRange, bring_forward};
 use super::{JobSink, Refused, StoredWithRows, failure, report_if_slow};
-use crate::clock::progress::InputPosition;
 use crate::job::JobError;
-use crate::limits::{IDLE_WAIT, PART_BYTES, PROOF_AGE, REPEAT_BYTES};
+use crate::limits::{PART_BYTES, PROOF_AGE};
 use crate::log::{JobLog, TopicPartition};
 use crate::status::JobStatus;
-use crate::task::inputs::Inputs;
 use crate::task::intake::{Intake, size};
-
-/// When a sink has turned a record down.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Moment {
-    /// In [`JobSink::add`], so it does that at every start.
-    Add,
-    Commit,
-}
-
-/// What the log stores for a sink: its positions, its dead letters, and marks that keep a letter from being written twice.
-pub trait OffsetStore {
-    type Error: From<JobError>;
-    /// Why a record is a dead letter.
-    type Cause;
-    /// True if the status of the job shows its dead letters.
-    const COUNTS_LETTERS: bool;
-
-    fn inputs(&mut self) -> &mut Inputs;
-
-    /// Looks for new log ends. False if the partitions have changed: then the sink commits, and the loop ends.
-    fn look(&mut self, log: &mut impl JobLog) -> impl Future<Output = Result<bool, Self::Error>>;
-
-    /// Gets the records of each step, and the time.
-    fn note_read(&mut self, _: &[Record], _: i64) {}
-
-    /// Prepares the dead letter of a record, unless it has one. Fails if the job tolerates none.
-    fn reject(
-        &mut self,
-        record: &Record,
-        cause: Self::Cause,
-        moment: Moment,
-    ) -> Result<(), Self::Error>;
-
-    /// The extent of the last commit that the sink began in a partition.
-    fn extent(&self, place: &TopicPartition) -> Option<CommitRange>;
-
-    /// The next [`Self::write_letters`] with `must_prove` stores it.
-    fn set_extent(&mut self, place: &TopicPartition, extent: CommitRange);
-
-    /// Writes those letters and their marks in one transaction. With `must_prove`, it fails if another worker has taken over a sink that can't tell.
-    fn write_letters(
-        &mut self,
-        log: &mut impl JobLog,
-        must_prove: bool,
-    ) -> impl Future<Output = Result<(), Self::Error>>;
-
-    /// Stores [`JobLog::epochs`]. The sink is still at these positions.
-    fn write_epochs(
-        &mut self,
-        log: &mut impl JobLog,
-        stored: &BTreeMap<TopicPartition, i64>,
-    ) -> impl Future<Output = Result<(), Self::Error>>;
-
-    /// Called when the sink has committed rows or positions, before [`Self::store`].
-    fn note_committed(&mut self) {}
-
-    /// Called when the sink has stored everything before these positions.
-    fn store(
-        &mut self,
-        log: &mut impl JobLog,
-        stored: &BTreeMap<TopicPartition, i64>,
-    ) -> impl Future<Output = Result<(), Self::Error>>;
-
-    /// Called after each step, to keep the offsets of the consumer group fresh. True if they are these positions.
-    fn publish(
-        &mut self,
-        log: &mut impl JobLog,
-        stored: &BTreeMap<TopicPartition, i64>,
-        is_awaited: bool,
-    ) -> impl Future<Output = Result<bool, Self::Error>>;
-}
 
 /// What the sink got since its last commit.
 #[derive(Default)]
@@ -299,44 +227,6 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
         self.status.note_held(held);
     }
 
-    /// Repeats the commit that the previous start didn't finish.
-    async fn repeat_commit(&mut self, log: &mut impl JobLog) -> Result<(), B::Error> {
-        let mut ends = BTreeMap::new();
-        for (place, stored) in self.stored.iter().filter(|_| self.sink.repeats_commits()) {
-            let log_end = self.book.inputs().topics()[&place.0].partitions[&place.1].end;
-            let extent = self
-                .book
-                .extent(place)
-                .filter(|it| it.from == *stored && it.next <= log_end);
-            ends.extend(extent.map(|it| (place.clone(), it.next)));
-        }
-        if ends.is_empty() {
-            return Ok(());
-        }
-        let (mut records, mut bytes) = (Vec::new(), 0);
-        while ends
-            .iter()
-            .any(|(place, end)| log.positions().get(place) < Some(end))
-        {
-            if bytes > REPEAT_BYTES {
-                tracing::warn!(
-                    job = self.name,
-                    "the unfinished commit isn't within {REPEAT_BYTES} bytes, so its records form new batches"
-                );
-                break;
-            }
-            self.status.resumed().await;
-            let more = log.poll(IDLE_WAIT).await.map_err(JobError::from)?;
-            if self.status.is_stopped() {
-                return Ok(());
-            }
-            bytes += more.iter().map(size).sum::<usize>();
-            records.extend(more);
-        }
-        let repeated = bring_forward(&mut records, &ends);
-        self.add(log, &records, repeated).await
-    }
-
     /// Stores the positions that have gone back, once the log has records after them. With their epoch in the book, the old ones would look sound.
     async fn fall_back(&mut self, log: &mut impl JobLog) -> Result<(), B::Error> {
         if self.book.inputs().falls.is_empty() || *log.positions() == self.stored {
@@ -367,36 +257,6 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
             }
         }
         self.commit(log, &[]).await
-    }
-
-    fn note_extents(&mut self, positions: &[InputPosition], now_ms: i64) {
-        let repeated = positions.iter().find_map(|it| {
-            let place = (it.topic.clone(), it.partition);
-            let extent = self.book.extent(&place)?;
-            extent
-                .stamp
-                .filter(|_| (extent.from, extent.next) == (self.stored[&place], it.next))
-        });
-        let stamp = repeated.unwrap_or(now_ms);
-        self.sink.stamp_commit(stamp);
-        for position in positions {
-            let place = (position.topic.clone(), position.partition);
-            let (from, next) = (self.stored[&place], position.next);
-            if from < next {
-                self.book.set_extent(
-                    &place,
-                    CommitRange {
-                        from,
-                        next,
-                        stamp: Some(stamp),
-                        taken_before: OffsetRanges::default(),
-                        taken_after: OffsetRanges::default(),
-                    },
-                );
-                // The next proof stores the extents.
-                self.proved_at = None;
-            }
-        }
     }
 
     /// False if the partitions have changed.

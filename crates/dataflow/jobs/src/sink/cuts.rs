@@ -11,7 +11,7 @@ use mainstem_client::Record;
 use mainstem_client::cut::{OffsetRanges, PartitionRanges};
 use mainstem_problem::Problem;
 
-use super::copy::OffsetStore;
+use super::book::OffsetStore;
 use super::extent::CommitRange;
 use crate::limits::HELD_BYTES;
 use crate::log::{JobLog, LogError, PartitionOffsets};

@@ -17,12 +17,12 @@ use crate::log::TopicPartition;
 /// The offsets of one partition in a commit.
 #[derive(Clone, Debug)]
 pub struct CommitRange {
-    pub(super) from: i64,
-    pub(super) next: i64,
+    pub(crate) from: i64,
+    pub(crate) next: i64,
     /// When the commit first began. Releases up to 0.5 have stored it only for a sink that uses it.
-    pub(super) stamp: Option<i64>,
-    pub(super) taken_before: OffsetRanges,
-    pub(super) taken_after: OffsetRanges,
+    pub(crate) stamp: Option<i64>,
+    pub(crate) taken_before: OffsetRanges,
+    pub(crate) taken_after: OffsetRanges,
 }
 
 impl CommitRange {
@@ -41,7 +41,7 @@ impl CommitRange {
     }
 
     /// The offsets after a stored position that the target has.
-    pub(super) fn taken_at(self, stored: i64) -> Option<OffsetRanges> {
+    pub(crate) fn taken_at(self, stored: i64) -> Option<OffsetRanges> {
         let known = [
             (self.next, self.taken_after),
             (self.from, self.taken_before),
@@ -62,7 +62,7 @@ impl fmt::Display for CommitRange {
 }
 
 /// Moves the records before these ends to the front, and counts them. Each partition keeps its order.
-pub(super) fn bring_forward(records: &mut [Record], ends: &BTreeMap<TopicPartition, i64>) -> usize {
+pub(crate) fn bring_forward(records: &mut [Record], ends: &BTreeMap<TopicPartition, i64>) -> usize {
     let is_repeated = |it: &Record| {
         ends.get(&(it.topic.clone(), it.partition))
             .is_some_and(|end| it.offset < *end)

@@ -12,7 +12,8 @@ use mainstem_client::{Record, RecordList};
 use mainstem_plugin::BadRecord;
 use mainstem_protocol::Str;
 
-use super::copy::{Copying, Moment, OffsetStore};
+use super::book::{Moment, OffsetStore};
+use super::copy::Copying;
 use super::extent::CommitRange;
 use super::{JobSink, StoredWithRows, failure};
 use crate::body::output::{Output, Rejected};

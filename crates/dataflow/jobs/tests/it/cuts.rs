@@ -242,8 +242,8 @@ fn compaction_leaves_only_the_later_points() {
 }
 
 #[test]
-fn a_sink_waits_inside_a_transaction_until_its_source_is_deleted() {
-    let database = copy(Faults::None, async |bank| {
+fn a_sink_waits_inside_a_transaction_also_after_its_source_is_deleted() {
+    let database = check_whole(Faults::None, async |bank| {
         bank.begin(1, 0).await;
         pass(&bank.log, 60).await;
         assert!(
@@ -259,10 +259,14 @@ fn a_sink_waits_inside_a_transaction_until_its_source_is_deleted() {
         assert!(
             describe(&bank.status.doubts())
                 .unwrap()
-                .contains("no commit point")
+                .contains("source, which was deleted")
         );
+        assert_eq!(bank.status.written(), 0);
+        bank.entries.values_mut().for_each(|it| it.is_gone = false);
+        bank.write(1, 0).await;
+        bank.publish(false).await;
     });
-    assert_eq!(database.sums, [1]);
+    assert_eq!(database.sums, [0]);
 }
 
 #[test]

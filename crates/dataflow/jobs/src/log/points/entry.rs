@@ -63,7 +63,7 @@ pub struct CommitPointEntry {
     pub is_partial: bool,
     /// True if the view has completed the last epoch that it computes in this run.
     pub is_final: bool,
-    /// True if the writer has given the topic up for good, so that no reader waits for it.
+    /// True if the writer has given the topic up for good, so that no reader waits for its next epoch.
     pub is_gone: bool,
     pub version: Option<TopicVersion>,
     /// Without a version: the last one before this entry, with its run. [`PointWriter`](crate::points::PointWriter) sets it.
