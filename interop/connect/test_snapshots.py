@@ -16,7 +16,7 @@ TABLES = ["t0", "t1", "t2"]
 KEYS = 6
 VIEWS = 6
 QUERIES = 40
-NO_SNAPSHOT = "may be from different moments"
+NO_SNAPSHOT = "no moment in common"
 
 # Each view has the columns of the tables, so any view can read any other. None depends on time.
 SHAPES = [
@@ -85,12 +85,17 @@ def over_psql(node, query):
     warnings = []
     with psycopg.connect(f"postgresql://mainstem@{node.psql_address}/mainstem", autocommit=True) as connection:
         connection.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
-        return connection.execute(query).fetchall(), "\n".join(warnings)
+        try:
+            return connection.execute(query).fetchall(), "\n".join(warnings)
+        except psycopg.Error as error:
+            assert NO_SNAPSHOT in str(error)
+            return [], str(error)
 
 
 def in_command(node, query):
     env = {**os.environ, "MAINSTEM_BOOTSTRAP": node.bootstrap}
-    done = subprocess.run([MAINSTEM, "sql", "--json", "-e", query], env=env, capture_output=True, text=True, check=True)
+    done = subprocess.run([MAINSTEM, "sql", "--json", "-e", query], env=env, capture_output=True, text=True, check=False)
+    assert done.returncode == 0 or NO_SNAPSHOT in done.stderr, done.stderr
     return [tuple(json.loads(line).values()) for line in done.stdout.splitlines()], done.stderr
 
 

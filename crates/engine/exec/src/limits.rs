@@ -33,7 +33,7 @@ pub const INDEX_STEP_RECORDS: usize = 256;
 /// The undo log of an index. An entry stays for that time, or until the end of its epoch. A query with older ends scans the topic.
 pub const INDEX_UNDO_BYTES: usize = 32 << 20;
 pub const INDEX_UNDO_AGE: Duration = Duration::from_secs(10);
-/// How long a query waits for a snapshot without any progress, and how long at all. After that, it reads the newest rows and warns.
+/// How long a query waits for a snapshot without any progress, and how long at all. After that, it takes an earlier one, or fails.
 pub const SNAPSHOT_WAIT: Duration = Duration::from_secs(12);
 pub const SNAPSHOT_WAIT_MAX: Duration = Duration::from_secs(120);
 /// How often it looks at the offsets meanwhile.

@@ -47,8 +47,8 @@ pub struct QuerySnapshot {
     cuts: BTreeMap<Str, TopicEnd>,
     /// Set if the ends are old, or may not fit together.
     pub warning: Option<String>,
-    /// True if they don't fit together, because a view is behind.
-    pub is_apart: bool,
+    /// Set if the commit points show that they don't fit together.
+    pub apart_because: Option<String>,
     /// Has all notes that were published before the query.
     pub points: Option<watch::Receiver<PointIndex>>,
 }
@@ -71,7 +71,7 @@ pub struct TopicEnd {
 enum NoSnapshotReason {
     #[error("topic {topic} is behind or stands still; see SHOW JOBS")]
     Behind { topic: Str },
-    #[error("topic {topic} has only a part of a large transaction, and its writer was deleted")]
+    #[error("topic {topic} has lost its writer in the middle of a large transaction")]
     GoneWriter { topic: Str },
     #[error("topic {topic} has an open transaction, or has lost records")]
     Unstable { topic: Str },
@@ -104,38 +104,31 @@ impl QuerySnapshot {
                     None => continue,
                 },
             };
-            let mut age = None;
-            let found = match found {
-                Err(behind @ NoSnapshotReason::Behind { .. }) => {
-                    match search.choose_older(&points.borrow()) {
-                        Some(older) => {
-                            age = Some(format!(
-                                "the rows are from an earlier moment, because {behind}"
-                            ));
-                            Ok(older)
-                        }
-                        None => Err(behind),
-                    }
-                }
-                found => found,
-            };
-            let is_apart = matches!(found, Err(NoSnapshotReason::Behind { .. }));
-            let (chosen, doubt) = match found {
-                Ok(chosen) => (chosen, search.abandoned()),
+            let (chosen, is_old, doubt) = match found {
+                Ok(chosen) => (chosen, true, search.abandoned()),
                 // A single topic has only whole transactions at its stable ends.
                 Err(NoSnapshotReason::Unstable { .. }) if roles.len() == 1 => {
-                    (PartitionOffsets::new(), None)
+                    (PartitionOffsets::new(), false, None)
                 }
-                Err(doubt) => (PartitionOffsets::new(), Some(doubt)),
+                Err(doubt @ NoSnapshotReason::Unreadable { .. }) => {
+                    (PartitionOffsets::new(), false, Some(doubt))
+                }
+                Err(doubt) => match search.choose_older(&points.borrow()) {
+                    Some(older) => (older, true, Some(doubt)),
+                    None => (PartitionOffsets::new(), false, Some(doubt)),
+                },
             };
             let whole = transactions::cut(cluster, &search, (&chosen, &points)).await?;
             let cut = |topic| TopicEnd::new(topic, (&chosen, &whole), (&points, began));
             return Ok(Self {
                 cuts: (search.topics().map(|it| (it.name.clone(), cut(it)))).collect(),
-                warning: doubt
-                    .map(|it| format!("the rows may be from different moments, because {it}"))
-                    .or(age),
-                is_apart,
+                apart_because: (doubt.as_ref())
+                    .filter(|it| !is_old && !matches!(it, NoSnapshotReason::Unreadable { .. }))
+                    .map(ToString::to_string),
+                warning: doubt.map(|it| match is_old {
+                    true => format!("the rows are from an earlier moment, because {it}"),
+                    false => format!("the rows may be from different moments, because {it}"),
+                }),
                 points: Some(points),
             });
         }

@@ -26,7 +26,7 @@ pub(super) struct Search<'a> {
     published: PartitionOffsets,
     /// The topics with a part of an epoch.
     partial: BTreeSet<Str>,
-    /// Those whose writer is gone. They are read to their ends.
+    /// Those of them whose writer is gone.
     abandoned: BTreeSet<Str>,
     /// The writers that count as plain producers while their last point has this serial.
     pub(super) silent: BTreeMap<Str, u64>,
@@ -74,9 +74,8 @@ impl<'a> Search<'a> {
                 continue;
             };
             published.extend(newest.ends_of(topic));
-            if track.entry.is_partial && track.entry.is_gone {
-                abandoned.insert(topic.name.clone());
-            } else if track.entry.is_partial {
+            if track.entry.is_partial {
+                abandoned.extend(track.entry.is_gone.then(|| topic.name.clone()));
                 partial.insert(topic.name.clone());
                 floors.extend(newest.ends_of(topic));
             }
@@ -226,8 +225,7 @@ impl<'a> Search<'a> {
     fn parties<'b>(&'b self, index: &'b PointIndex) -> Vec<Party<'b>> {
         let mut all = BTreeMap::<_, BTreeMap<_, _>>::new();
         for (name, topic) in &self.topics {
-            let found = index.writer_of(topic);
-            let Some((writer, track)) = found.filter(|_| !self.abandoned.contains(name)) else {
+            let Some((writer, track)) = index.writer_of(topic) else {
                 continue;
             };
             match (self.roles.get(name), track.newest()) {

@@ -56,8 +56,15 @@ impl Session {
         let mut nexts = held.filter_map(|it| it.hold().and(it.next.as_ref()));
         let is_brief = nexts
             .any(|it| u128::from(when::now_ms().abs_diff(it.since_ms)) <= QUIET_SWITCH.as_millis());
-        if snapshot.is_apart && !is_brief {
-            for name in self.stalled(&now, &topics).await? {
+        if let Some(cause) = snapshot.apart_because.as_ref().filter(|_| !is_brief) {
+            let stalled = self.stalled(&now, &topics).await?;
+            if stalled.is_empty() {
+                let cause = format!("these topics have no moment in common, because {cause}");
+                return Err(
+                    SqlError::new(cause).hint("try again later, or query each of them alone")
+                );
+            }
+            for name in stalled {
                 // A view that lacks an input has no rows that could be old.
                 if self.missing_input(&name).await?.is_none() {
                     let cause = "these topics have no moment in common, because a view that computes one of them stands still";
