@@ -10,11 +10,12 @@ mod work;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use bytes::Bytes;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::arrow::error::ArrowError;
 use mainstem_dialect::limits::BATCH_ROWS;
-use mainstem_jobs::JobState;
+use mainstem_jobs::{JobState, SmallBytes};
 use mainstem_rows::codec::{ColumnEncoding, ColumnReader, Corrupt};
 use mainstem_rows::encode::Cells;
 
@@ -320,6 +321,23 @@ impl KeyedStage {
     /// The key in an entry of the first input.
     pub(super) fn key_of<'a>(&self, entry: &'a [u8]) -> Result<&'a [u8], Corrupt> {
         self.inputs.first().ok_or(Corrupt)?.key_of(entry)
+    }
+
+    /// Computes keys of its only input that have no result yet, from these entries and no others.
+    pub(super) fn compute_new(
+        &mut self,
+        entries: &[(Bytes, Bytes)],
+        flow: &mut Flow<'_>,
+    ) -> Result<Changes, StepError> {
+        let touched = entries.iter().map(|(key, value)| Touched {
+            key: SmallBytes::new(key),
+            before: None,
+            now: Some(SmallBytes::new(value)),
+        });
+        let was_linear = std::mem::replace(&mut self.inputs[0].is_linear, true);
+        let result = self.compute(&[touched.collect()], flow);
+        self.inputs[0].is_linear = was_linear;
+        result
     }
 
     /// `own` has the changed entries of each input that the stage stores itself.

@@ -2,13 +2,11 @@
 
 mod shown;
 
-use bytes::Bytes;
 use datafusion::arrow::array::{AsArray, BooleanArray, RecordBatch};
 use datafusion::arrow::buffer::BooleanBuffer;
 use datafusion::arrow::compute::{filter_record_batch, sort_to_indices, take_record_batch};
 use datafusion::arrow::datatypes::TimestampMicrosecondType;
 use datafusion::arrow::error::ArrowError;
-use mainstem_jobs::SmallBytes;
 use mainstem_rows::codec::Corrupt;
 use mainstem_syntax::statement::Emit;
 
@@ -142,38 +140,39 @@ impl WindowRows {
         changes: Option<Changes>,
         flow: &mut Flow<'_>,
     ) -> Result<Changes, StepError> {
-        let mut touched = match changes {
+        let touched = match changes {
             Some(changes) => self
                 .store
                 .apply(flow.state, &changes.project(&self.columns)?)?,
             None => Vec::new(),
         };
-        if closing.corrects {
-            let shown = ShownWindows::read(self.number, flow.state);
-            touched.retain(|entry| &entry.key[..] < shown.end());
-            let due = shown.extend(flow, closing.delay, |entry| self.keyed.key_of(entry))?;
-            touched.extend(due.iter().map(arriving));
-        }
         let timers = Timers::new(self.number);
         if closing.emit == Emit::Changes {
-            let changed = self.keyed.compute(&[touched], flow)?;
+            let changed = match closing.corrects {
+                true => self.corrected(touched, closing.delay, flow)?,
+                false => self.keyed.compute(&[touched], flow)?,
+            };
             timers.take_entries(flow, closing.delay, |entry| Ok(entry))?;
             return Ok(changed);
         }
         let closed = timers.take_entries(flow, closing.delay, |entry| self.keyed.key_of(entry))?;
-        let closed = closed.iter().map(arriving);
-        let mut result = self.keyed.compute(&[closed.collect()], flow)?;
+        let mut result = self.keyed.compute_new(&closed, flow)?;
         let order = sort_to_indices(result.added.column(self.order), None, None)?;
         result.added = take_record_batch(&result.added, &order)?;
         Ok(result)
     }
-}
 
-/// For the plan, all rows of a window arrive at once.
-fn arriving((key, value): &(Bytes, Bytes)) -> Touched {
-    Touched {
-        key: SmallBytes::new(key),
-        before: None,
-        now: Some(SmallBytes::new(value)),
+    fn corrected(
+        &mut self,
+        mut touched: Vec<Touched>,
+        delay: i64,
+        flow: &mut Flow<'_>,
+    ) -> Result<Changes, StepError> {
+        let shown = ShownWindows::read(self.number, flow.state);
+        touched.retain(|entry| &entry.key[..] < shown.end());
+        let corrections = self.keyed.compute(&[touched], flow)?;
+        let due = shown.extend(flow, delay, |entry| self.keyed.key_of(entry))?;
+        let new = self.keyed.compute_new(&due, flow)?;
+        Ok(Changes::concat(&new.added.schema(), &[corrections, new])?)
     }
 }

@@ -101,9 +101,7 @@ impl PerWindow {
         }
         let store = RowStore::new(store, read.schema.project(columns)?.into(), &key, None);
         let all = Vec::from_iter(0..columns.len());
-        // A closed window is computed from the entries that the step takes, and from no others.
-        let is_linear = self.closing.emit == Emit::Final;
-        let input = KeyedInput::new(self.closing.relation, &store, &key, &all, is_linear)?
+        let input = KeyedInput::new(self.closing.relation, &store, &key, &all, false)?
             .owning(store.clone());
         Ok((
             KeyedStage::new(vec![input], runner, is_tie_sensitive)?,

@@ -217,7 +217,12 @@ fn check_crashes_against(sql: &str, batch: &str, seed: u64) {
         let status = JobStatus::default();
         status.finish();
         let mut client = log.client(Faults::Often { seed, every: 25 });
-        let body = || Running::in_turn(sql, seed).body;
+        let body = || {
+            let mut body = Running::in_turn(sql, seed).body;
+            // No start lasts long enough to wait out the leap to the closing event.
+            body.has_idle_timeout = true;
+            body
+        };
         futures::executor::block_on(run(&mut client, &Job::new("v", &["o"]), body, &status))
             .unwrap();
     }

@@ -253,6 +253,17 @@ fn a_clock_that_is_ahead_makes_no_other_event_late() {
 }
 
 #[test]
+fn steps_and_crashes_change_no_doubt() {
+    let minutes = (0..12).map(|minute| format!("{minute} {} {minute}", minute + 20));
+    let counts = Vec::from_iter((0..11).map(|minute| format!("{minute}:4"))).join(" ");
+    let minutes = Vec::from_iter(minutes).join(" ");
+    let case = format!("0: 180 {minutes}; 1: {minutes}; = {counts}; late 0");
+    for seed in 0..4 {
+        Scene::new(&final_counts(), 2, 10_000).check(&case, Faults::Often { seed, every: 150 });
+    }
+}
+
+#[test]
 fn an_event_from_the_future_closes_nothing_before_its_time() {
     let timeout = view(COUNTS).replace("v AS", "v WITH (idle.timeout = '1 second') AS");
     for views in [view(COUNTS), final_counts(), timeout] {

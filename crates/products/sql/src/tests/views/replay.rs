@@ -63,7 +63,7 @@ fn finish(log: &MemoryLog, query: &str, idle: Option<Duration>, faults: Faults) 
     };
     let body = || {
         let (mut body, _) = plan::view(&query, &super::topics_of(SOURCES), "v").expect("plans");
-        body.idle = idle;
+        (body.idle, body.has_idle_timeout) = (idle, true);
         body
     };
     let (job, status) = (Job::new("v", &["o", "p"]), JobStatus::default());
