@@ -38,14 +38,16 @@ fn waiting_includes_the_windows_that_close_when_partitions_are_idle() {
     let results = "SELECT * FROM w; SELECT * FROM paid";
     check(&node, results, &[window, paid]);
 
-    produce(&node, "o", &[(4, "12:00:40")]);
+    // Only the first is behind the watermark of its own partition.
+    produce(&node, "o", &[(3, "12:00:40"), (4, "12:00:40")]);
     let done = sql(&node, &["--wait"], VIEWS);
     assert!(
         done.err
             .contains("w: 1 record came too late, see topic late.w"),
         "{done:?}"
     );
-    check(&node, results, &[window, paid]);
+    let corrected = r#"{"window_start":"2020-01-01T12:00:00Z","n":3,"s":30}"#;
+    check(&node, results, &[corrected, paid]);
     let shown = sql(&node, &["--json"], "SHOW JOBS; DESCRIBE o").out;
     for part in [
         r#""watermark":"2020-01-01T12:03:00.000Z","late":1"#,
