@@ -49,7 +49,8 @@ pub(super) struct Clicks {
 impl Clicks {
     /// Clicks for so many minutes before now.
     pub(super) fn new(seed: u64, minutes: u64, now_ms: i64) -> Self {
-        let end_ms = now_ms - now_ms % MINUTE_MS;
+        // The closing click must not be in the future, or it would move no watermark.
+        let end_ms = (now_ms - MINUTE_MS / 2) / MINUTE_MS * MINUTE_MS;
         let minutes = minutes
             .cast_signed()
             .min(end_ms / MINUTE_MS)
