@@ -12,7 +12,7 @@ use crate::stage::store::{PREFIX, prefix};
 use crate::stage::timers::Quota;
 
 /// The state has that key under these bytes and the prefix of the store.
-const SHOWN: [u8; 3] = [codec::VERSION, 0xFF, 0xF0];
+const SHOWN: [u8; 3] = [codec::VERSION, 0xFF, 0xF1];
 
 pub(super) struct ShownWindows {
     prefix: [u8; PREFIX],
