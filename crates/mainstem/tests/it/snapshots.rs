@@ -224,6 +224,24 @@ fn a_query_stops_where_the_points_agree() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_query_without_a_common_moment_fails_and_names_the_stale_view() {
+    block_on(async || {
+        let mut scene = Scene::new().await;
+        for topic in ["v", "w"] {
+            scene.set(topic, 1, 1).await;
+        }
+        scene.publish("g v - 1 - 1, g w xs 1 - 1").await;
+        let refusal = ask(&mut scene.scanning, "SELECT v.n FROM v, w").await;
+        let wanted = "no moment in common, because topic w is behind";
+        assert!(
+            refusal.as_ref().is_err_and(|it| it.contains(wanted)),
+            "{refusal:?}"
+        );
+    });
+}
+
+#[test]
 fn an_index_hides_an_epoch_until_it_is_whole() {
     block_on(async || {
         let mut scene = Scene::new().await;

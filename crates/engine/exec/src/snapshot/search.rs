@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_client::cut::PartitionRanges;
-use mainstem_jobs::points::{PointIndex, Track};
+use mainstem_jobs::points::{Accuracy, PointIndex, Track};
 use mainstem_jobs::{LogTopic, PartitionOffsets};
 use mainstem_protocol::Str;
 
@@ -343,7 +343,15 @@ impl<'a> Search<'a> {
         let read = read.filter(|(name, _)| self.roles.contains_key(**name));
         let last = read.min_by_key(|(_, it)| {
             let until = it.newest().and_then(|it| it.until);
-            (it.entry.is_input, it.entry.run, until.unwrap_or(u64::MAX))
+            // A stale view has every epoch, but with old rows.
+            let is_fresh = it.newest().is_none_or(|it| it.accuracy != Accuracy::Stale);
+            let entry = &it.entry;
+            (
+                entry.is_input,
+                is_fresh,
+                entry.run,
+                until.unwrap_or(u64::MAX),
+            )
         });
         let topic = (stalled.or(last.map(|it| *it.0))).or(self.roles.keys().next());
         BlockingWriter {
