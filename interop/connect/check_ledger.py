@@ -23,6 +23,7 @@ PIPELINE = f"""CREATE SOURCE moves (account INT, n BIGINT); CREATE SOURCE entrie
     CREATE MATERIALIZED VIEW debits AS SELECT account, sum(least(n, 0)) AS n FROM entries GROUP BY account;
     CREATE MATERIALIZED VIEW net AS SELECT c.account, c.n + d.n AS n FROM credits c JOIN debits d ON c.account = d.account;
     CREATE MATERIALIZED VIEW moved AS SELECT count(*) AS moves, sum(n) AS n FROM moves;
+    CREATE MATERIALIZED VIEW paid AS SELECT sum(greatest(n, 0)) AS n FROM moves;
     CREATE MATERIALIZED VIEW held AS SELECT count(*) AS accounts, sum(n) AS n FROM accounts;"""
 COPIED = ["moves", "accounts", "net", "moved", "held"]
 # Each returns only zeros.
@@ -30,6 +31,7 @@ QUERIES = [
     *(f"SELECT sum(n) FROM {name}" for name in COPIED),
     "SELECT (SELECT sum(n) FROM credits) + (SELECT sum(n) FROM debits)",
     "SELECT (SELECT count(*) FROM moves) - (SELECT moves FROM moved)",
+    "SELECT (SELECT n FROM paid) + (SELECT sum(n) FROM debits)",
 ]
 
 

@@ -5,6 +5,7 @@
 mod ending;
 mod search;
 mod transactions;
+mod wait;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -12,17 +13,17 @@ use std::time::{Duration, Instant};
 
 use mainstem_client::cut::{PartitionRanges, TransactionCut};
 use mainstem_client::{ClientError, Cluster, ClusterOptions, OffsetSpec, SharedConnections};
-use mainstem_jobs::limits::POINT_WAIT;
 use mainstem_jobs::points::{Accuracy, PointIndex, Points, TopicVersion};
 use mainstem_jobs::{LogTopic, PartitionOffsets};
 use mainstem_protocol::Str;
 use mainstem_stdx::lock;
 use tokio::sync::watch;
 
-use crate::limits::{SNAPSHOT_GLANCE, SNAPSHOT_WAIT, SNAPSHOT_WAIT_MAX};
 use crate::{shared, topics};
 pub use ending::{LastEpoch, last_epoch_of};
-use search::{BlockingWriter, Search};
+use search::Search;
+use transactions::TransactionSearch;
+use wait::SnapshotWait;
 
 /// What writes a topic that a query reads.
 #[derive(Clone, Debug)]
@@ -75,6 +76,10 @@ enum NoSnapshotReason {
     GoneWriter { topic: Str },
     #[error("topic {topic} has an open transaction, or has lost records")]
     Unstable { topic: Str },
+    #[error(
+        "a producer's transactions span the inputs of views that commit separately; one view that joins them has each transaction whole"
+    )]
+    SplitTransaction,
     #[error("the commit points can't be read: {cause}")]
     Unreadable { cause: String },
 }
@@ -94,6 +99,7 @@ impl QuerySnapshot {
                 Err(cause) => (watch::channel(PointIndex::default()).1, Some(cause)),
             };
             let mut search = Search::new(roles, topics, &points.borrow());
+            let transactions = TransactionSearch::begin(cluster, &mut search, &points).await?;
             let found = match unreadable {
                 // Without a view, the topics probably have no points.
                 Some(cause) if search.relates_views() => {
@@ -104,21 +110,19 @@ impl QuerySnapshot {
                     None => continue,
                 },
             };
-            let (chosen, is_old, doubt) = match found {
-                Ok(chosen) => (chosen, true, search.abandoned()),
-                // A single topic has only whole transactions at its stable ends.
-                Err(NoSnapshotReason::Unstable { .. }) if roles.len() == 1 => {
-                    (PartitionOffsets::new(), false, None)
+            let lacks_partitions = search.lacks_partitions(&points.borrow());
+            if lacks_partitions && max_wait.allows_another_search().await {
+                continue;
+            }
+            let (chosen, mut is_old, mut doubt) = fall_back(found, &search, &points.borrow());
+            let whole = transactions.finish(&search, (&chosen, &points)).await?;
+            if whole.is_none() {
+                if max_wait.allows_another_search().await {
+                    continue;
                 }
-                Err(doubt @ NoSnapshotReason::Unreadable { .. }) => {
-                    (PartitionOffsets::new(), false, Some(doubt))
-                }
-                Err(doubt) => match search.choose_older(&points.borrow()) {
-                    Some(older) => (older, true, Some(doubt)),
-                    None => (PartitionOffsets::new(), false, Some(doubt)),
-                },
-            };
-            let whole = transactions::cut(cluster, &search, (&chosen, &points)).await?;
+                (is_old, doubt) = (false, Some(NoSnapshotReason::SplitTransaction));
+            }
+            let whole = whole.unwrap_or_default();
             let cut = |topic| TopicEnd::new(topic, (&chosen, &whole), (&points, began));
             return Ok(Self {
                 cuts: (search.topics().map(|it| (it.name.clone(), cut(it)))).collect(),
@@ -142,6 +146,28 @@ impl QuerySnapshot {
     /// True if commit points have decided the ends of this topic.
     pub fn has_point(&self, topic: &str) -> bool {
         self.cut(topic).is_some_and(TopicEnd::is_point)
+    }
+}
+
+/// The ends to read. With a reason, they are from an earlier moment if the flag is set, and may not fit together otherwise.
+fn fall_back(
+    found: Result<PartitionOffsets, NoSnapshotReason>,
+    search: &Search<'_>,
+    index: &PointIndex,
+) -> (PartitionOffsets, bool, Option<NoSnapshotReason>) {
+    match found {
+        Ok(chosen) => (chosen, true, search.abandoned()),
+        // A single topic has only whole transactions at its stable ends.
+        Err(NoSnapshotReason::Unstable { .. }) if search.topics().count() == 1 => {
+            (PartitionOffsets::new(), false, None)
+        }
+        Err(doubt @ NoSnapshotReason::Unreadable { .. }) => {
+            (PartitionOffsets::new(), false, Some(doubt))
+        }
+        Err(doubt) => match search.choose_older(index) {
+            Some(older) => (older, true, Some(doubt)),
+            None => (PartitionOffsets::new(), false, Some(doubt)),
+        },
     }
 }
 
@@ -248,109 +274,6 @@ pub(crate) fn raise(ends: &mut PartitionOffsets, other: &PartitionOffsets) {
         let end = ends.entry(place.clone()).or_default();
         *end = (*end).max(*other);
     }
-}
-
-/// How long a query has waited, across its searches.
-struct SnapshotWait {
-    began: Instant,
-    /// See [`Search::progress`], with the time of its last change.
-    progress: (Vec<i64>, Instant),
-    /// The writers that have records after their last point: the serial of that point, and since when.
-    silences: BTreeMap<Str, (u64, Instant)>,
-}
-
-impl SnapshotWait {
-    fn new() -> Self {
-        let began = Instant::now();
-        Self {
-            began,
-            progress: (Vec::new(), began),
-            silences: BTreeMap::new(),
-        }
-    }
-
-    /// Waits for points that fit. `None` if the search must begin again, with newer offsets.
-    async fn follow(
-        &mut self,
-        cluster: &Cluster,
-        search: &mut Search<'_>,
-        points: &mut watch::Receiver<PointIndex>,
-    ) -> Result<Option<Result<PartitionOffsets, NoSnapshotReason>>, ClientError> {
-        let silences = self.silences.iter();
-        let silent = silences.filter(|(_, (_, since))| since.elapsed() >= POINT_WAIT);
-        search.silent = (silent.map(|(writer, (serial, _))| (writer.clone(), *serial))).collect();
-        loop {
-            let (blocker, progress) = {
-                let index = points.borrow_and_update();
-                match search.choose(&index) {
-                    Ok(ends) => (Ok(ends), Vec::new()),
-                    Err(blocker) => (Err(blocker), search.progress(&index)),
-                }
-            };
-            let BlockingWriter {
-                topic,
-                is_stalled,
-                uncovered,
-            } = match blocker {
-                Ok(ends) => return Ok(Some(await_markers(cluster, search, ends).await?)),
-                Err(blocker) => blocker,
-            };
-            if progress != self.progress.0 {
-                self.progress = (progress, Instant::now());
-            }
-            if uncovered.is_some() && search.log_ends.is_none() {
-                let places = Vec::from_iter(search.stable.keys().cloned());
-                search.log_ends = Some(cluster.offsets(&places, OffsetSpec::Latest).await?);
-                continue;
-            }
-            if is_stalled
-                || self.progress.1.elapsed() >= SNAPSHOT_WAIT
-                || self.began.elapsed() >= SNAPSHOT_WAIT_MAX
-            {
-                return Ok(Some(Err(NoSnapshotReason::Behind { topic })));
-            }
-            let changed = tokio::time::timeout(SNAPSHOT_GLANCE, points.changed()).await;
-            if let Some((writer, serial)) = uncovered {
-                let new = (serial, Instant::now());
-                let silence = self.silences.entry(writer).or_insert(new);
-                if silence.0 != serial {
-                    *silence = new;
-                }
-                // The points of other writers may keep arriving.
-                if changed.is_err() || silence.1.elapsed() >= POINT_WAIT {
-                    return Ok(None);
-                }
-            }
-        }
-    }
-}
-
-/// A point can arrive before the markers of its commit. And an earlier transaction of another producer can hold back readers for minutes.
-async fn await_markers(
-    cluster: &Cluster,
-    search: &Search<'_>,
-    ends: PartitionOffsets,
-) -> Result<Result<PartitionOffsets, NoSnapshotReason>, ClientError> {
-    let mut left = Vec::from_iter(ends.keys().cloned());
-    left.retain(|place| search.stable.get(place) < ends.get(place));
-    let limit = match search.topics().count() {
-        1 => POINT_WAIT,
-        _ => SNAPSHOT_WAIT,
-    };
-    let began = Instant::now();
-    while !left.is_empty() {
-        let waited = began.elapsed();
-        let stable = cluster.offsets(&left, OffsetSpec::LastStable).await?;
-        left.retain(|place| stable.get(place) < ends.get(place));
-        match left.first().cloned() {
-            Some((topic, _)) if waited >= limit => {
-                return Ok(Err(NoSnapshotReason::Unstable { topic }));
-            }
-            Some(_) => tokio::time::sleep(waited.min(SNAPSHOT_GLANCE)).await,
-            None => {}
-        }
-    }
-    Ok(Ok(ends))
 }
 
 /// The topics of a query and their origins. Each partition ends at its last stable offset.

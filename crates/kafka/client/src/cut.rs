@@ -27,7 +27,7 @@ use crate::consumer::Place;
 use crate::limits::CUT_PAUSES;
 pub use ranges::OffsetRanges;
 pub use source::ClusterTails;
-use tail::Tail;
+use tail::{CommitId, Tail};
 pub use tail::{MarkerKind, TransactionalBatch};
 
 type Offsets = BTreeMap<Place, i64>;
@@ -42,6 +42,14 @@ pub struct TransactionCut {
     pub ends: Offsets,
     /// It also has these. They can be after the last stable offset. No entry is empty.
     pub beyond: PartitionRanges,
+}
+
+impl TransactionCut {
+    /// `None` if it lacks the partition.
+    fn has(&self, place: &Place, offset: i64) -> Option<bool> {
+        let is_beyond = || self.beyond.get(place).is_some_and(|it| it.contains(offset));
+        Some(offset < *self.ends.get(place)? || is_beyond())
+    }
 }
 
 /// The topics that have no cut now. Example: a partition takes no records, and so lacks the marker of a committed transaction.
@@ -77,9 +85,20 @@ pub trait TailSource {
 #[derive(Debug, Default)]
 pub struct CutFinder {
     tails: BTreeMap<Place, Tail>,
+    /// The transactions in the tails that the last cut has.
+    included: BTreeSet<CommitId>,
+    takes_plain_records: bool,
 }
 
 impl CutFinder {
+    /// Its cuts also have the records without a transaction that follow an open one. That is for a reader that doesn't wait until they are stable.
+    pub fn with_plain_records() -> Self {
+        Self {
+            takes_plain_records: true,
+            ..Self::default()
+        }
+    }
+
     /// A cut that includes the last stable offsets that the caller has taken. It waits about `patience` for markers.
     pub async fn find<S: TailSource>(
         &mut self,
@@ -110,15 +129,51 @@ impl CutFinder {
                 return Ok(Err(missing));
             }
         }
+        self.included = included;
+        Ok(Ok(self.cut(stable)))
+    }
+
+    /// Completes cuts that others have chosen for some partitions, after a call of [`Self::find`] with the same `stable`.
+    ///
+    /// `None` if they have only a part of a transaction between them, or lack one of that earlier cut.
+    pub async fn complete<S: TailSource>(
+        &mut self,
+        source: &mut S,
+        (stable, chosen): (&Offsets, &TransactionCut),
+        patience: Duration,
+    ) -> Result<Result<Option<TransactionCut>, UncutTopics>, S::Error> {
+        // These may have records before the tails, which all cuts have.
+        let mut taken = self.included.clone();
+        if let Err(uncut) = self.find(source, stable, patience).await? {
+            return Ok(Err(uncut));
+        }
+        let mut left_out = BTreeSet::new();
+        for (place, tail) in &self.tails {
+            for (id, offset) in tail.committed_batches() {
+                match chosen.has(place, offset) {
+                    Some(true) => drop(taken.insert(id)),
+                    Some(false) => drop(left_out.insert(id)),
+                    None => {}
+                }
+            }
+        }
+        self.included.retain(|id| !left_out.contains(id));
+        Ok(Ok(taken.is_disjoint(&left_out).then(|| self.cut(stable))))
+    }
+
+    fn cut(&self, stable: &Offsets) -> TransactionCut {
         let mut cut = TransactionCut::default();
         for (place, tail) in &self.tails {
-            let (end, beyond) = tail.cut(stable[place], &included);
+            let (end, mut beyond) = tail.cut(stable[place], &self.included);
+            if self.takes_plain_records {
+                beyond = beyond.union(&tail.plain_from(end));
+            }
             cut.ends.insert(place.clone(), end);
             if !beyond.is_empty() {
                 cut.beyond.insert(place.clone(), beyond);
             }
         }
-        Ok(Ok(cut))
+        cut
     }
 
     /// Reads the tails to their high watermarks, and returns those.

@@ -28,6 +28,8 @@ pub(super) struct Search<'a> {
     partial: BTreeSet<Str>,
     /// Those of them whose writer is gone.
     abandoned: BTreeSet<Str>,
+    /// The inputs whose cuts the query compares, although it may not read them. See [`Self::tie`].
+    tied: BTreeSet<Str>,
     /// The writers that count as plain producers while their last point has this serial.
     pub(super) silent: BTreeMap<Str, u64>,
 }
@@ -89,6 +91,7 @@ impl<'a> Search<'a> {
             published,
             partial,
             abandoned,
+            tied: BTreeSet::new(),
             silent: BTreeMap::new(),
         }
     }
@@ -108,6 +111,40 @@ impl<'a> Search<'a> {
         let mut read = self.abandoned.iter();
         let topic = read.find(|it| self.roles.contains_key(*it))?.clone();
         Some(NoSnapshotReason::GoneWriter { topic })
+    }
+
+    /// True if a point names partitions that were added after the topics were found. Their records are part of its epoch.
+    pub(super) fn lacks_partitions(&self, index: &PointIndex) -> bool {
+        let parties = self.parties(index);
+        parties
+            .iter()
+            .flat_map(|it| &it.tracks)
+            .any(|(name, track)| {
+                let known = self.topics[*name].partitions.len();
+                track.newest().is_some_and(|it| it.ends.len() > known)
+            })
+    }
+
+    /// The topics without points, in the sets that are cut together: the inputs of each group, and the rest.
+    pub(super) fn sides(&self, index: &PointIndex) -> Vec<BTreeSet<Str>> {
+        let is_plain = |name: &&Str| index.writer_of(&self.topics[*name]).is_none();
+        let groups = self
+            .all_parties(index)
+            .into_iter()
+            .filter(|it| it.has_views);
+        let inputs = groups.map(|it| it.tracks.into_keys().filter(is_plain).cloned().collect());
+        let mut sides: Vec<BTreeSet<Str>> = inputs.collect();
+        let read = self.topics().map(|it| &it.name).filter(is_plain);
+        let rest = read.filter(|name| !sides.iter().any(|it| it.contains(*name)));
+        sides.push(rest.cloned().collect());
+        sides.retain(|it| !it.is_empty());
+        sides
+    }
+
+    /// Makes the views reach these ends of their inputs, and [`Self::choose`] say where they have stopped there.
+    pub(super) fn tie(&mut self, ends: &PartitionOffsets) {
+        self.tied = ends.keys().map(|it| it.0.clone()).collect();
+        raise(&mut self.floors, ends);
     }
 
     /// The ends of the topics that have points.
@@ -137,7 +174,8 @@ impl<'a> Search<'a> {
     ///
     /// It is the reverse of [`Self::choose`]: each party takes its last cut at or before the ends so far.
     pub(super) fn choose_older(&self, index: &PointIndex) -> Option<PartitionOffsets> {
-        if self.missing_point(index).is_some() {
+        // Only the transactions after the last stable offsets are known.
+        if self.missing_point(index).is_some() || !self.tied.is_empty() {
             return None;
         }
         let (parties, mut ends) = (self.parties(index), PartitionOffsets::new());
@@ -223,6 +261,10 @@ impl<'a> Search<'a> {
     }
 
     fn parties<'b>(&'b self, index: &'b PointIndex) -> Vec<Party<'b>> {
+        self.simplified(self.all_parties(index))
+    }
+
+    fn all_parties<'b>(&'b self, index: &'b PointIndex) -> Vec<Party<'b>> {
         let mut all = BTreeMap::<_, BTreeMap<_, _>>::new();
         for (name, topic) in &self.topics {
             let Some((writer, track)) = index.writer_of(topic) else {
@@ -247,7 +289,7 @@ impl<'a> Search<'a> {
             has_views,
             tracks,
         });
-        self.simplified(parties.collect())
+        parties.collect()
     }
 
     /// Leaves out what can't make the result wrong, so that the query doesn't wait for it.
@@ -266,7 +308,9 @@ impl<'a> Search<'a> {
             *counts.entry(*name).or_default() += 1;
         }
         for party in &mut parties {
-            (party.tracks).retain(|name, _| self.roles.contains_key(*name) || counts[name] > 1);
+            (party.tracks).retain(|name, _| {
+                self.roles.contains_key(*name) || self.tied.contains(*name) || counts[name] > 1
+            });
             // A writer announces a topic before it writes there. So the topics of its earlier runs stand still.
             let run = party.tracks.values().map(|it| it.entry.run).max();
             let moves = |it: &Track| Some(it.entry.run) == run || it.entry.is_partial;

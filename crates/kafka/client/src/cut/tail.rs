@@ -41,6 +41,8 @@ pub(super) struct Tail {
     pub(super) next: i64,
     /// The batches of each producer that have no marker yet.
     open: BTreeMap<i64, Vec<Range<i64>>>,
+    /// The offsets of all transactions and markers.
+    transactional: Vec<Range<i64>>,
     /// By their first offsets.
     committed: BTreeMap<i64, Committed>,
 }
@@ -53,11 +55,16 @@ impl Tail {
         }
         self.next = self.next.max(stable);
         let is_left = |batches: &[Range<i64>]| batches.last().is_some_and(|it| it.end > stable);
+        self.transactional.retain(|it| it.end > stable);
         self.open.retain(|_, batches| is_left(batches));
         self.committed.retain(|_, it| is_left(&it.batches));
     }
 
     pub(super) fn push(&mut self, batch: TransactionalBatch) {
+        match self.transactional.last_mut() {
+            Some(last) if last.end == batch.offsets.start => last.end = batch.offsets.end,
+            _ => self.transactional.push(batch.offsets.clone()),
+        }
         let Some(marker) = batch.marker else {
             return self
                 .open
@@ -83,6 +90,18 @@ impl Tail {
     /// The committed transactions that have begun before this offset.
     pub(super) fn committed_before(&self, end: i64) -> impl Iterator<Item = CommitId> {
         self.committed.range(..end).map(|(_, it)| it.id)
+    }
+
+    /// Each batch of a committed transaction.
+    pub(super) fn committed_batches(&self) -> impl Iterator<Item = (CommitId, i64)> {
+        let all = self.committed.values();
+        all.flat_map(|it| it.batches.iter().map(|batch| (it.id, batch.start)))
+    }
+
+    /// The offsets from this one on that belong to no transaction.
+    pub(super) fn plain_from(&self, start: i64) -> OffsetRanges {
+        let all = OffsetRanges::from_iter(std::iter::once(start..self.next));
+        all.without(&self.transactional.iter().cloned().collect())
     }
 
     /// The first offset from `stable` on that a cut with these transactions leaves out, and their offsets after it.
