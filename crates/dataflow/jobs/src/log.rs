@@ -204,6 +204,11 @@ pub trait JobLog {
         self.poll_list(LOOK)
     }
 
+    /// True if an open transaction hides records. The lag then grows although nothing arrives, so that ends a rest.
+    fn is_blocked(&self) -> bool {
+        false
+    }
+
     /// The next offset of every partition that is read.
     fn positions(&self) -> &BTreeMap<TopicPartition, i64>;
 

@@ -13,6 +13,7 @@ pub(crate) mod consumer_group;
 pub(crate) mod fencing;
 pub(crate) mod inputs;
 pub(crate) mod intake;
+pub(crate) mod open_transaction;
 pub(crate) mod overlap;
 pub(crate) mod retry;
 pub(crate) mod running;

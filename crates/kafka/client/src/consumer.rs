@@ -114,6 +114,8 @@ struct Shared {
     wanted: Notify,
     /// Tells the caller that something has arrived.
     arrived: Notify,
+    /// See [`Consumer::blocked`].
+    blocked: Notify,
 }
 
 impl Shared {
@@ -172,6 +174,7 @@ impl Consumer {
             closed: AtomicBool::new(false),
             wanted: Notify::new(),
             arrived: Notify::new(),
+            blocked: Notify::new(),
         });
         cluster.runtime().spawn(fetcher::run(shared.clone()));
         Self {
@@ -296,6 +299,17 @@ impl Consumer {
     /// The next offset of every partition that is read.
     pub fn positions(&self) -> &BTreeMap<(Str, i32), i64> {
         &self.positions
+    }
+
+    /// True if the last Fetch of a partition has stopped at an open transaction.
+    pub fn is_blocked(&self) -> bool {
+        self.shared.state().is_blocked()
+    }
+
+    /// Waits for the next response after which [`Self::is_blocked`] is true.
+    pub fn blocked(&self) -> impl Future<Output = ()> + use<> {
+        let shared = self.shared.clone();
+        async move { shared.blocked.notified().await }
     }
 
     /// The leader epoch of the last batch that `poll` has returned of each partition. Only with [`ConsumerOptions::checks_epochs`].

@@ -354,16 +354,27 @@ impl JobLog for ClusterLog {
             };
             return Ok(records);
         };
+        let blocked = consumer.blocked();
         let changed = async {
             // Any sooner, the job would skip its look, and miss the change.
             tokio::time::sleep(LOOK).await;
-            let _ = changes.changed().await; // if the node has stopped, the look fails
+            tokio::select! {
+                biased;
+                _ = changes.changed() => {} // if the node has stopped, the look fails
+                () = blocked => {}
+            }
         };
         tokio::select! {
             biased;
             records = consumer.poll_list(NODE_REST) => Ok(records?),
             () = changed => Ok(RecordList::default()),
         }
+    }
+
+    fn is_blocked(&self) -> bool {
+        self.claimed
+            .as_ref()
+            .is_some_and(|it| it.consumer.is_blocked())
     }
 
     fn positions(&self) -> &BTreeMap<TopicPartition, i64> {
@@ -375,9 +386,8 @@ impl JobLog for ClusterLog {
         &mut self,
         places: &[TopicPartition],
     ) -> Result<Result<TransactionCut, UncutTopics>, LogError> {
-        let stable = self.stable_ends(places).await?;
         let claimed = self.claimed.as_mut().expect(CLAIMED);
-        claimed.cut(&self.own, &stable).await
+        claimed.cut(&self.own, places).await
     }
 
     fn transactional_ends(&self) -> &PartitionOffsets {

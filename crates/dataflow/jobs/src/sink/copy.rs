@@ -23,6 +23,7 @@ use crate::limits::{PART_BYTES, PROOF_AGE};
 use crate::log::{JobLog, TopicPartition};
 use crate::status::JobStatus;
 use crate::task::intake::{Intake, size};
+use crate::task::open_transaction::OpenTransactionWatch;
 
 /// What the sink got since its last commit.
 #[derive(Default)]
@@ -56,6 +57,7 @@ pub struct Copying<'a, S, B> {
     epochs: Epochs,
     /// `None` if the sink commits anywhere.
     cuts: Option<Cuts>,
+    open_transactions: OpenTransactionWatch,
     /// True once a transaction of the input was committed without some of its rows.
     has_left_out: bool,
 }
@@ -69,6 +71,7 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
             cuts: sink
                 .takes_parts()
                 .then(|| Cuts::new(&mut book, sink.upserts())),
+            open_transactions: OpenTransactionWatch::default(),
             has_left_out: false,
             sink,
             pending: Pending::default(),
@@ -124,6 +127,10 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
             let pending = u64::try_from(self.pending.added).unwrap_or(0);
             let lag = self.book.inputs().lag() + pending + self.held;
             self.intake.report(log, lag, was_empty);
+            let looked = self.open_transactions.look(log, self.book.inputs()).await;
+            if looked.map_err(JobError::from)? {
+                self.note_warning();
+            }
             let is_published = self.book.publish(log, &self.stored, is_awaited).await?;
             let is_waiting = self.cuts.as_ref().is_some_and(Cuts::is_waiting);
             self.intake.is_idle = is_published && !self.has_moved() && !is_waiting;
@@ -432,7 +439,8 @@ impl<'a, B: OffsetStore, S: JobSink<B::Cause>> Copying<'a, S, B> {
             .sink
             .warning()
             .map(|cause| Problem::new(ProblemKind::SuspectResults, cause));
-        let of_cuts = self.cuts.as_ref().and_then(Cuts::doubt).cloned();
+        let of_cuts = self.cuts.as_ref().and_then(Cuts::doubt);
+        let of_cuts = of_cuts.or(self.open_transactions.problem.as_ref()).cloned();
         let left_out = self
             .has_left_out
             .then(|| Problem::new(ProblemKind::PartialTransaction, LEFT_OUT));

@@ -108,6 +108,8 @@ pub(super) async fn run(shared: Arc<Shared>) {
         }
         if shared.state().has_news() {
             shared.arrived.notify_one();
+        } else if shared.state().is_blocked() {
+            shared.blocked.notify_one();
         }
     }
 }

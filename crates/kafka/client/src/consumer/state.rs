@@ -51,6 +51,8 @@ struct Partition {
     next: i64,
     epoch: Option<i32>,
     is_paused: bool,
+    /// True if the last Fetch found only records that an open transaction hides.
+    is_blocked: bool,
     /// Chunks in the queue.
     queued: usize,
     retry_at: Option<Instant>,
@@ -111,6 +113,7 @@ impl State {
             next: offset,
             epoch,
             is_paused,
+            is_blocked: false,
             queued: 0,
             retry_at: None,
             backoff: Pauses::new(),
@@ -140,6 +143,10 @@ impl State {
     pub(super) fn is_paused(&self, place: &Place) -> bool {
         let partition = self.partitions.get(place);
         partition.is_none_or(|partition| partition.is_paused)
+    }
+
+    pub(super) fn is_blocked(&self) -> bool {
+        self.partitions.values().any(|it| it.is_blocked)
     }
 
     /// Decides what to fetch.
@@ -224,7 +231,10 @@ impl State {
         partition.backoff = Pauses::new();
         partition.error = None;
         let bytes = data.records.and_then(RecordBatches::into_memory);
-        let Some(bytes) = bytes.filter(|bytes| !bytes.is_empty()) else {
+        let bytes = bytes.filter(|bytes| !bytes.is_empty());
+        partition.is_blocked =
+            bytes.is_none() && (0..data.high_watermark).contains(&data.last_stable_offset);
+        let Some(bytes) = bytes else {
             return false;
         };
         let (bytes, last) = whole_batches(bytes);

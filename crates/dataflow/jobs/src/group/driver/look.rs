@@ -140,7 +140,7 @@ impl<L: JobLog> Driver<'_, L> {
                 own_membership.gauges.set_lag(lags.sum());
             }
         }
-        let has_records = self.gate.is_waiting();
+        let has_records = self.gate.is_waiting() || self.log.is_blocked();
         for (job, own_membership) in &board.own_memberships {
             if has_records || board.schedule.is_delayed(job) {
                 own_membership.wake.notify_one();

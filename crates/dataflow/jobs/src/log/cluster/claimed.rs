@@ -3,15 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use mainstem_client::cut::{ClusterTails, CutFinder, TransactionCut, UncutTopics};
+use mainstem_client::cut::{ClusterTails, CutFinder, PartitionRanges, TransactionCut, UncutTopics};
 use mainstem_client::{
-    Cluster, Consumer, EpochEnd, Epochs, NewRecord, SharedConnections, TransactionalWriter,
+    ClientError, Cluster, Consumer, EpochEnd, Epochs, NewRecord, OffsetSpec, SharedConnections,
+    TransactionalWriter,
 };
 use mainstem_protocol::Str;
 
 use super::CLAIMED;
 use crate::limits::{TRANSACTION_WAIT, WRITE_CHUNK};
-use crate::log::{LogError, PartitionOffsets, TopicPartition};
+use crate::log::{LogError, TopicPartition};
 
 /// The connections of a worker.
 #[derive(Debug)]
@@ -48,8 +49,20 @@ impl Claimed {
     pub(super) async fn cut(
         &mut self,
         own: &SharedConnections,
-        stable: &PartitionOffsets,
+        places: &[TopicPartition],
     ) -> Result<Result<TransactionCut, UncutTopics>, LogError> {
+        let ends = self.cluster.offsets(places, OffsetSpec::Latest);
+        let (ends, all) = tokio::try_join!(ends, self.have_all_partitions(places))?;
+        // A reader at the log ends has only whole transactions.
+        let read = self.consumer.positions();
+        if all.is_err()
+            || places
+                .iter()
+                .all(|it| read.get(it).is_some_and(|next| ends.get(it) == Some(next)))
+        {
+            let beyond = PartitionRanges::new();
+            return Ok(all.map(|()| TransactionCut { ends, beyond }));
+        }
         let coordinators = match &self.coordinators {
             Some(connected) => connected,
             None => self.coordinators.insert(own.connect().await?),
@@ -58,22 +71,29 @@ impl Claimed {
             partitions: &self.cluster,
             coordinators,
         };
-        let cut = self.cuts.find(&mut tails, stable, TRANSACTION_WAIT).await?;
-        let mut names = Vec::from_iter(stable.keys().map(|it| it.0.clone()));
-        names.dedup();
+        let stable = self.cluster.offsets(places, OffsetSpec::LastStable).await?;
+        let cut = self
+            .cuts
+            .find(&mut tails, &stable, TRANSACTION_WAIT)
+            .await?;
+        Ok(self.have_all_partitions(places).await?.and(cut))
+    }
+
+    /// A further partition may have a part of any transaction that is committed by now.
+    async fn have_all_partitions(
+        &self,
+        places: &[TopicPartition],
+    ) -> Result<Result<(), UncutTopics>, ClientError> {
+        let known = Vec::from_iter(places.chunk_by(|it, next| it.0 == next.0));
+        let names = Vec::from_iter(known.iter().map(|it| it[0].0.clone()));
         let mut grown = BTreeSet::new();
         for topic in self.cluster.find_lineages(&names).await? {
-            let name = Str::from(topic.name);
-            let mut places = topic.partitions.iter().map(|it| (name.clone(), it.index));
-            if places.any(|it| !stable.contains_key(&it)) {
-                grown.insert(name);
-            }
+            let own = known
+                .iter()
+                .filter(|it| *it[0].0 == *topic.name && it.len() < topic.partitions.len());
+            grown.extend(own.map(|it| it[0].0.clone()));
         }
-        Ok(if grown.is_empty() {
-            cut
-        } else {
-            Err(UncutTopics(grown))
-        })
+        Ok(grown.is_empty().then_some(()).ok_or(UncutTopics(grown)))
     }
 
     /// Checks that no topic was replaced, and adds records to the transaction. `read` are the ids of the topics that are read.
