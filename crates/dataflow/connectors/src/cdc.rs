@@ -6,6 +6,7 @@ pub mod forms;
 pub mod incremental;
 pub mod limits;
 pub mod lost_values;
+pub mod mark;
 pub mod nulls;
 pub mod options;
 pub mod origin;

@@ -43,6 +43,11 @@ pub trait Body: Send {
         Vec::new()
     }
 
+    /// True if an event without a row in a table is joined for good. Before a step with such events counts, the sources of the tables catch up.
+    fn awaits_tables(&self) -> bool {
+        false
+    }
+
     /// True if the last step has left work that must be done before the next record.
     fn is_unfinished(&self, _: &JobState) -> bool {
         false

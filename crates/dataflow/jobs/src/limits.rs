@@ -118,6 +118,8 @@ pub const POINT_WAIT: Duration = Duration::from_secs(1);
 pub const COMMON_POINT_WAIT: Duration = Duration::from_secs(30);
 /// How long the views of a group wait for a transaction in a topic that they may not read. After that, only its readers wait.
 pub const TRANSACTION_WAIT: Duration = Duration::from_millis(250);
+/// How often a view looks whether the sources of its tables have caught up, unless a commit point arrives sooner.
+pub const TABLES_GLANCE: Duration = Duration::from_millis(20);
 /// How long it tries to reach a point whose records the log may have lost.
 pub const LOST_POINT_WAIT: Duration = Duration::from_secs(300);
 /// A view that waits this long for its group measures its lag itself, and looks for a topic that refuses the commit. It repeats that.

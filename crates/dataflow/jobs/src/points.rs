@@ -19,7 +19,7 @@ mod transactions;
 mod writer;
 
 pub use crate::log::points::{
-    Accuracy, CommitPointEntry, PointIndex, Points, TopicVersion, Track, notes,
+    Accuracy, CommitPointEntry, PointIndex, Points, TopicVersion, Track, catch_up, notes,
 };
 pub use gate::Gate;
 pub(crate) use gate::waits_for_view;

@@ -4,6 +4,7 @@ mod ahead;
 mod commit;
 pub(crate) mod dry;
 pub(crate) mod fillers;
+mod tables;
 mod turns;
 
 use std::time::Duration;
@@ -21,11 +22,12 @@ use crate::job::{Job, JobError};
 use crate::limits::{
     COMMIT_PAUSE, COMPUTE_TIME, OUTPUT_BYTES, RECORD_OUTPUT_BYTES, TIMED_STEP_RECORDS_MIN,
 };
-use crate::log::{ClusterLog, JobLog, ReopenableLog};
+use crate::log::{ClusterLog, JobLog, PartitionOffsets, ReopenableLog};
 use crate::query::dry::DryLog;
 use crate::runtime::share::Reserved;
 use crate::state::disk::DiskError;
 use crate::status::JobStatus;
+use crate::task::open_transaction::OpenTransactionWatch;
 use crate::task::session::Session;
 use crate::{body::step, task};
 
@@ -110,6 +112,9 @@ struct Query<B> {
     doubts: Vec<Problem>,
     /// Why its group holds it back. The status shows this instead of the doubts.
     held_back: Option<Problem>,
+    open_transactions: OpenTransactionWatch,
+    /// The sources of its tables have caught up with the events before these offsets. See [`Body::awaits_tables`].
+    awaited: PartitionOffsets,
     /// The commit that ends the turn, until it is complete.
     open: Option<OpenCommit>,
     ahead: Option<Ahead>,
@@ -127,6 +132,8 @@ impl<B: Body> Query<B> {
             large_step_at: None,
             doubts: Vec::new(),
             held_back: None,
+            open_transactions: OpenTransactionWatch::default(),
+            awaited: PartitionOffsets::new(),
             open: None,
             ahead: None,
         }
@@ -294,13 +301,15 @@ impl<B: Body> Query<B> {
         Ok(())
     }
 
-    /// Commits the records in one transaction, or in several if their result is large or takes long.
+    /// Commits the first `until` records in one transaction, or in several if their result is large or takes long.
+    ///
+    /// Returns the number that it has committed, if the others must [wait for the tables](tables).
     async fn step(
         &mut self,
         log: &mut Member<'_, impl JobLog>,
         session: &mut Session<'_>,
-        records: &RecordList,
-    ) -> Result<(), JobError> {
+        (records, until): (&RecordList, usize),
+    ) -> Result<Option<usize>, JobError> {
         self.prepare_output(log, session).await?;
         self.body.prepare(records).await?;
         let is_first = self.is_new;
@@ -316,14 +325,14 @@ impl<B: Body> Query<B> {
         if records.is_empty() {
             self.step_without_records(log, session, is_first).await?;
         }
-        let (mut done, mut count) = (0, records.len());
-        while done < records.len() {
+        let (mut done, mut count) = (0, until);
+        while done < until {
             // A step that was computed ahead stays whole, however long it took.
             let limit = match self.ahead.as_ref().is_some_and(|it| it.is_for(records)) {
                 true => count,
                 false => count.min(self.records_max),
             };
-            let most = records.slice(done..done.saturating_add(limit));
+            let most = records.slice(done..until.min(done.saturating_add(limit)));
             let end = done + self.body.step_size(&most, session.inputs.topics());
             let (part, after) = (
                 &records.slice(done..end),
@@ -331,10 +340,21 @@ impl<B: Body> Query<B> {
             );
             session.survey(log.now(), after);
             let watermark = session.state_store.clock.watermark();
+            let clock =
+                (self.may_be_early(part, session)).then(|| session.state_store.clock.clone());
+            // Calls of a service cost money, so their step isn't computed twice.
+            if clock.is_some() && self.body.calls_services() {
+                return Ok(Some(done));
+            }
             let Some(computed) = self.compute(log, part, session).await? else {
                 count = part.len() / 2;
                 continue;
             };
+            if let Some(clock) = clock.filter(|_| computed.0.unmatched > 0) {
+                session.state_store.state.abort();
+                session.state_store.clock = clock;
+                return Ok(Some(done));
+            }
             self.commit(log, session, computed, (part, after, after.is_empty()))
                 .await?;
             // If a closing window made the step too large, the next ones are small again.
@@ -343,6 +363,6 @@ impl<B: Body> Query<B> {
             }
             done = end;
         }
-        Ok(())
+        Ok(None)
     }
 }

@@ -84,6 +84,16 @@ pub trait Source {
         false
     }
 
+    /// Notes where the other system's log ends now, because a view waits for it. The next polls should return soon.
+    fn mark_log_end(&mut self) -> Pending<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// True if the batches so far have every transaction from before the last mark.
+    fn has_reached_mark(&self) -> bool {
+        true
+    }
+
     /// Called when all batches so far are durable, also after an empty one. The other system may now discard their data.
     fn committed(&mut self) -> Pending<'_, ()> {
         Box::pin(async { Ok(()) })

@@ -132,6 +132,14 @@ impl Body for Calling<'_> {
         self.view.timing()
     }
 
+    fn needs_order(&self) -> bool {
+        self.view.needs_order()
+    }
+
+    fn awaits_tables(&self) -> bool {
+        self.view.awaits_tables()
+    }
+
     fn fillers(&self) -> Vec<Relay> {
         self.view.fillers()
     }

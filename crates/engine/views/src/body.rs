@@ -410,6 +410,10 @@ impl Body for ViewBody {
         self.pipeline.needs_order()
     }
 
+    fn awaits_tables(&self) -> bool {
+        self.pipeline.awaits_tables
+    }
+
     fn fillers(&self) -> Vec<Relay> {
         self.fillers.clone()
     }

@@ -74,6 +74,8 @@ pub struct StagePipeline {
     /// The plan of each stage that runs one. `EXPLAIN` leaves out too much to compare two of them.
     pub plans: Vec<Option<LogicalPlan>>,
     pub processing: Option<ProcessingTime>,
+    /// See [`mainstem_jobs::Body::awaits_tables`].
+    pub awaits_tables: bool,
     /// The relation that has the result, and its columns there.
     pub result: (usize, Vec<usize>),
     /// For each relation, the columns that identify a row.

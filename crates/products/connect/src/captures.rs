@@ -6,7 +6,7 @@
 use futures::future::BoxFuture;
 use mainstem_access::{Operation, Permissions, Resource};
 use mainstem_client::SharedConnections;
-use mainstem_jobs::points::{CommitPointEntry, Points, notes};
+use mainstem_jobs::points::{CommitPointEntry, Points, catch_up, notes};
 use mainstem_plugin::{Config, FarEnd, Properties};
 use mainstem_protocol::Str;
 
@@ -100,6 +100,11 @@ impl Capture {
                 for (_, entry) in left.iter_mut().filter(|it| it.1.is_partial) {
                     // Readers ignore an earlier run, so a task that is still stopping can't take this back.
                     (entry.run, entry.is_gone) = (entry.run + 1, true);
+                }
+                let answered = old.points.index().borrow().answered(&old.writer);
+                if let Some((run, _)) = answered.filter(|_| after.is_none()) {
+                    let (writer, gone) = catch_up::answer(&old.writer, run + 1, None);
+                    old.publish(&writer, &gone).await;
                 }
                 for (writer, mut ended) in [(notes::SNAPSHOTS, snapshots), (&old.writer, left)] {
                     for (_, entry) in &mut ended {

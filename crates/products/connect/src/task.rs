@@ -7,6 +7,7 @@ pub(crate) mod alter;
 mod answers;
 mod calling;
 mod calls;
+mod catch_up;
 mod drifts;
 mod inputs;
 mod last_versions;

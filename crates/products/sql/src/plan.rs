@@ -208,6 +208,7 @@ pub(crate) async fn plan(
         doubt,
         ttl,
         stream_join: StreamJoin::Once,
+        awaits_tables: false,
     };
     walker.follow(processing);
     let ticketed = walker.walk(&plan).map_err(|it| walker.blame(it, topics))?;

@@ -9,6 +9,9 @@ pub const BATCH_BYTES_MAX: usize = 1 << 20;
 pub const LISTED_MAX: usize = 10;
 /// How long a poll waits for its first message.
 pub const POLL_TIMEOUT: Duration = Duration::from_millis(500);
+/// The same for so long after a view has waited for the source. Its next request is seen only between two polls.
+pub const HURRIED_POLL_TIMEOUT: Duration = Duration::from_millis(20);
+pub const HURRY_TIME: Duration = Duration::from_secs(10);
 
 /// A chunk of an incremental snapshot ends at this many rows, or at this size of them.
 pub const CHUNK_ROWS_MAX: usize = 16_384;

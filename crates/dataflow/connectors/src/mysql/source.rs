@@ -16,7 +16,7 @@ use super::chunks::{ChunkState, Chunks};
 use super::error::{CaptureError, Loss, Result, code};
 use super::history::History;
 use super::limits::{LAG_PAUSE, LAG_STALL_MAX};
-use super::position::Position;
+use super::position::{Point, Position};
 use super::server::Server;
 use super::session::{Login, Session};
 use super::settings::{Settings, SnapshotMode};
@@ -26,6 +26,7 @@ use crate::cdc::descriptions::{self, TableDescriptions};
 use crate::cdc::envelope;
 use crate::cdc::incremental::{Incremental, missing_table};
 use crate::cdc::limits::POLL_TIMEOUT;
+use crate::cdc::mark::LogMark;
 use crate::cdc::options::DEFAULT_SCHEMA;
 use crate::cdc::origin::Origin;
 use crate::cdc::warnings::{Warnings, list};
@@ -55,6 +56,7 @@ pub struct Capture {
     /// The tables that `tables.topic` leaves out. `None` before the first descriptions.
     keyless: Option<Vec<String>>,
     last_heartbeat: Instant,
+    mark: Option<LogMark<Point>>,
     origin: Origin,
 }
 
@@ -100,6 +102,7 @@ impl Capture {
             descriptions: TableDescriptions::default(),
             keyless: None,
             last_heartbeat: Instant::now(),
+            mark: None,
             origin: Origin::default(),
         };
         if let Err(error) = capture.resume(offsets).await {
@@ -433,6 +436,9 @@ impl Source for Capture {
     fn poll(&mut self) -> Pending<'_, Batch> {
         Box::pin(async {
             self.read_chunk().await?;
+            if let Some(stream) = &mut self.stream {
+                stream.timeout = LogMark::poll_timeout(self.mark.as_ref());
+            }
             let mut batch = self.next_batch().await?;
             if let Some(incremental) = &mut self.incremental {
                 if self.stream.is_none() || self.chunks.take_outdated(&self.history.catalog) {
@@ -459,6 +465,19 @@ impl Source for Capture {
     fn is_in_transaction(&self) -> bool {
         // While a replica lags, an interrupted snapshot isn't open yet.
         self.position.partial.is_some() || self.snapshot.is_some() || self.lag.is_some()
+    }
+
+    fn mark_log_end(&mut self) -> Pending<'_, ()> {
+        Box::pin(async {
+            self.mark = Some(LogMark::new(self.server.end(&mut self.queries).await?));
+            Ok(())
+        })
+    }
+
+    fn has_reached_mark(&self) -> bool {
+        let is_reached = |it: &LogMark<Point>| self.position.point.has_reached(&it.end);
+        self.settings.snapshot == SnapshotMode::InitialOnly
+            || self.mark.as_ref().is_none_or(is_reached)
     }
 
     fn drifts(&self) -> &[TopicDrift] {

@@ -25,6 +25,8 @@ pub struct Stream {
     server_id: u32,
     /// How long the polls have waited since the last event.
     silence: Duration,
+    /// How long a poll waits for its first event.
+    pub timeout: Duration,
     /// True if the last poll ended before it had read all that had arrived. The next one doesn't wait.
     pub has_more: bool,
 }
@@ -78,6 +80,7 @@ impl Stream {
             transactions: Transactions::new(position),
             server_id,
             silence: Duration::ZERO,
+            timeout: POLL_TIMEOUT,
             has_more: false,
         })
     }
@@ -90,7 +93,7 @@ impl Stream {
     pub async fn poll(&mut self, changes: &mut Changes<'_>, until: Option<&Point>) -> Result<()> {
         let mut deadline = match std::mem::replace(&mut self.has_more, true) {
             true => Instant::now(),
-            false => Instant::now() + POLL_TIMEOUT,
+            false => Instant::now() + self.timeout,
         };
         let is_rest = self.position().partial.is_some();
         loop {

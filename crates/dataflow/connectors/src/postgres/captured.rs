@@ -134,11 +134,7 @@ impl Tables {
         let Some(scan) = self.scans.get_mut(self.current) else {
             // A query sees an asynchronous commit before the WAL has it on disk.
             tokio::time::sleep(COMMIT_DELAY_MAX).await;
-            let [end] = self
-                .session
-                .row("SELECT pg_current_wal_flush_lsn()")
-                .await?;
-            (self.current, self.end) = (0, parse_lsn(&end)?);
+            (self.current, self.end) = (0, catalog::wal_end(&mut self.session).await?);
             return Ok(None);
         };
         let key = scan.key();

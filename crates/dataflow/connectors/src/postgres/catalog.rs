@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_sinks::copy_comment;
+use pgwire_replication::Lsn;
 use serde::Deserialize;
 
 use super::error::{CaptureError, Result};
 use super::pgoutput::{Relation, RelationColumn};
+use super::position::parse_lsn;
 use super::session::{Session, commas, identifier, literal};
 use super::settings::Settings;
 use crate::cdc::rules::TABLE_LIST;
@@ -418,4 +420,10 @@ pub async fn slot(session: &mut Session, name: &str) -> Result<Option<SlotEntry>
         literal(name)
     );
     Ok(session.select(&sql).await?.pop())
+}
+
+/// The end of the WAL on disk. A replication stream can't get further.
+pub async fn wal_end(session: &mut Session) -> Result<Lsn> {
+    let [end] = session.row("SELECT pg_current_wal_flush_lsn()").await?;
+    parse_lsn(&end)
 }

@@ -36,6 +36,7 @@ use crate::cdc::descriptions::TableDescriptions;
 use crate::cdc::envelope;
 use crate::cdc::incremental::Incremental;
 use crate::cdc::limits::POLL_TIMEOUT;
+use crate::cdc::mark::LogMark;
 use crate::cdc::origin::Origin;
 use crate::cdc::warnings::{Warnings, list};
 
@@ -61,6 +62,7 @@ pub struct Capture {
     last_heartbeat: Instant,
     is_slot_dropped: bool,
     hold: Option<Hold>,
+    mark: Option<LogMark<Lsn>>,
     origin: Origin,
 }
 
@@ -128,6 +130,7 @@ impl Capture {
             has_new_facts: true,
             last_heartbeat: Instant::now(),
             is_slot_dropped: false,
+            mark: None,
             origin: Origin::default(),
         }))
     }
@@ -324,6 +327,9 @@ impl Source for Capture {
                 None => Vec::new(),
             };
             Box::pin(self.keep_up()).await?;
+            if let Some(stream) = &mut self.reader.stream {
+                stream.timeout = LogMark::poll_timeout(self.mark.as_ref());
+            }
             let mut batch = self.next_batch().await?;
             batch.records.splice(..0, described);
             self.settings.lost_values.move_to(&mut batch.records);
@@ -346,6 +352,21 @@ impl Source for Capture {
     fn is_in_transaction(&self) -> bool {
         let position = &self.reader.position;
         position.changes_done > 0 || position.copied.is_some() || self.reader.snapshot.is_some()
+    }
+
+    fn mark_log_end(&mut self) -> Pending<'_, ()> {
+        Box::pin(async {
+            self.mark = Some(LogMark::new(
+                catalog::wal_end(&mut self.reader.queries).await?,
+            ));
+            Ok(())
+        })
+    }
+
+    fn has_reached_mark(&self) -> bool {
+        let position = &self.reader.position;
+        is_done(&self.settings, position)
+            || self.mark.as_ref().is_none_or(|it| position.lsn >= it.end)
     }
 
     fn committed(&mut self) -> Pending<'_, ()> {

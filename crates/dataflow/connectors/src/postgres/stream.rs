@@ -160,6 +160,8 @@ pub struct Stream {
     pub recent: VecDeque<u32>,
     /// True if the last poll ended before it had read all that had arrived. The next one doesn't wait.
     pub has_more: bool,
+    /// How long a poll waits for its first record.
+    pub timeout: Duration,
     reported: Instant,
     silence: Duration,
 }
@@ -187,6 +189,7 @@ impl Stream {
             held: None,
             recent: VecDeque::new(),
             has_more: false,
+            timeout: POLL_TIMEOUT,
             reported: Instant::now(),
             silence: Duration::ZERO,
         })
@@ -202,11 +205,11 @@ impl Stream {
         let start = Instant::now();
         let deadline = match std::mem::replace(&mut self.has_more, true) {
             true => start,
-            false => start + POLL_TIMEOUT,
+            false => start + self.timeout,
         };
         let is_rest = position.changes_done > 0;
         self.report_if_due(start).await?;
-        self.silence += POLL_TIMEOUT;
+        self.silence += self.timeout;
         while !events.is_full() && !self.follower.has_arrived(position) {
             let is_first = events.records.is_empty();
             let Some(message) = self

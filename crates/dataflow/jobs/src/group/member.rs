@@ -368,7 +368,9 @@ impl<'a, L: JobLog> Member<'a, L> {
             }
             stop = self.change(|board| board.schedule.turn(job).cloned())?;
         }
-        if let (Some(stop), Some(reading)) = (stop, &mut self.reading) {
+        if let (Some(mut stop), Some(reading)) = (stop, &mut self.reading) {
+            // An extended turn has read past those ends.
+            (stop.beyond).retain(|place, _| reading.all.get(place) <= stop.goal.get(place));
             reading.goal = reach_of(&stop.goal, &stop.beyond);
             (reading.ends, reading.beyond) = (stop.goal, stop.beyond);
             self.turn = Some(Turn {
@@ -380,6 +382,11 @@ impl<'a, L: JobLog> Member<'a, L> {
             });
         }
         Ok(self.turn.is_some())
+    }
+
+    /// True if the job computes its last epoch, for a replacement. Fails if this start of it has ended.
+    pub(crate) fn is_ending(&self) -> Result<bool, LogError> {
+        self.change(|board| board.schedule.has_last_epoch(&self.job.name))
     }
 
     pub(crate) fn has_turn(&self) -> bool {

@@ -1,5 +1,6 @@
 //! How a log stores [commit points](crate::points), and the index that a process keeps of them.
 
+pub mod catch_up;
 mod entry;
 mod index;
 pub mod notes;

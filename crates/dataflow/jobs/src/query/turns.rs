@@ -129,7 +129,7 @@ impl<B: Body> Query<B> {
             status.set_filling(
                 status.is_filling() && (log.has_turn() || !session.inputs.have_caught_up()),
             );
-            self.note_doubt(session, log.doubt());
+            self.note_wait(log, session).await?;
             let is_complete = !is_due && !log.has_turn();
             let is_awaited = is_complete && intake.is_awaited(&mut session.inputs);
             let (group, positions) = (&mut session.group, session.inputs.positions());
@@ -230,7 +230,10 @@ impl<B: Body> Query<B> {
         if !log.has_unread() {
             log.check_gaps().await?;
         }
-        self.step(log, session, &records).await?;
+        if let Some(done) = self.step(log, session, (&records, records.len())).await? {
+            let rest = records.slice(done..records.len());
+            Box::pin(self.step_after_tables(log, session, &rest)).await?;
+        }
         self.ahead = None;
         let count = records.len();
         drop(records);
@@ -253,7 +256,21 @@ impl<B: Body> Query<B> {
         Ok(count > 0)
     }
 
-    fn note_doubt(&mut self, session: &Session<'_>, doubt: Option<Problem>) {
+    /// Reports whom the view waits for.
+    async fn note_wait(
+        &mut self,
+        log: &mut Member<'_, impl JobLog>,
+        session: &Session<'_>,
+    ) -> Result<(), LogError> {
+        self.open_transactions.look(log, &session.inputs).await?;
+        let doubt = log
+            .doubt()
+            .or_else(|| self.open_transactions.problem.clone());
+        self.note_doubt(session, doubt);
+        Ok(())
+    }
+
+    pub(super) fn note_doubt(&mut self, session: &Session<'_>, doubt: Option<Problem>) {
         let doubt = doubt.map(|doubt| doubt.reported_by(&session.job.name));
         if doubt != self.held_back {
             if self.held_back.is_none() {

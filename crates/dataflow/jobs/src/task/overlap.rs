@@ -52,6 +52,11 @@ impl Overlap {
         self.beyond.clone_from(beyond);
     }
 
+    /// Makes the job take all further records of a table's partition.
+    pub(crate) fn take_all(&mut self, place: &TopicPartition) {
+        self.read.remove(place);
+    }
+
     /// Notes how far a partition was read, and returns the job's position there.
     pub(crate) fn position(&mut self, place: &TopicPartition, next: i64) -> i64 {
         self.read.get_mut(place).map_or(next, |read| {

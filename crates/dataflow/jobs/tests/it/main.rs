@@ -11,6 +11,7 @@ mod growth;
 mod held;
 mod inputs;
 mod large;
+mod outer_joins;
 mod overlap;
 mod repeats;
 mod sinks;

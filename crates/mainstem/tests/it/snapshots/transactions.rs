@@ -1,5 +1,6 @@
 //! Queries, views and sinks see the transactions of producers whole, also where those overlap.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use mainstem_client::when::now_ms;
@@ -63,8 +64,9 @@ fn a_query_reads_a_committed_transaction_past_an_open_one() {
             send(&mut short, (topic, 0), 1, n).await;
         }
         commit(&mut short).await;
+        scene.send("events", "plain", r#"{"id":2,"n":1000}"#).await;
         // The later offset wins, although its transaction has ended first.
-        for wanted in [["5 -5", "-5", "2 0"], ["5 -5", "-5", "3 100"]] {
+        for wanted in [["5 -5", "-5", "3 1000"], ["5 -5", "-5", "4 1100"]] {
             for (query, wanted) in QUERIES.iter().zip(wanted) {
                 for session in [&mut scene.indexed, &mut scene.scanning] {
                     let answer = ask(session, query).await.unwrap();
@@ -80,8 +82,8 @@ fn a_query_reads_a_committed_transaction_past_an_open_one() {
     });
 }
 
-/// Each producer begins its next transaction at once, so one is always open. A transaction adds up to 0.
-async fn overlap(bootstrap: &str, is_done: impl Fn() -> bool) -> u32 {
+/// Each producer begins its next transaction at once, so one is always open. A transaction adds up to 0 over the two topics.
+async fn overlap(bootstrap: &str, [credits, debits]: [&str; 2], is_done: impl Fn() -> bool) -> u32 {
     let (cluster, mut rng) = (
         Cluster::connect(options(bootstrap)).await.unwrap(),
         SeededRng::new(1),
@@ -89,16 +91,16 @@ async fn overlap(bootstrap: &str, is_done: impl Fn() -> bool) -> u32 {
     let (mut writers, mut id) = (Vec::new(), 0);
     for name in ["a", "b", "c"] {
         let mut writer = claim(&cluster, name).await;
-        send(&mut writer, ("moves", rng.below(3)), 0, 2).await;
+        send(&mut writer, (credits, rng.below(3)), 0, 2).await;
         writers.push(writer);
     }
     while !is_done() {
         let writer = &mut writers[rng.below(3) as usize];
         for _ in 0..2 {
-            send(writer, ("moves", rng.below(3)), id, -1).await;
+            send(writer, (debits, rng.below(3)), id, -1).await;
         }
         commit(writer).await;
-        send(writer, ("moves", rng.below(3)), id, 2).await;
+        send(writer, (credits, rng.below(3)), id, 2).await;
         id += 1;
     }
     for writer in &mut writers {
@@ -157,11 +159,79 @@ fn no_reader_sees_a_part_while_producers_always_overlap() {
             }
             is_done.set(true);
         };
-        let (sent, ()) = futures::join!(overlap(&node.address, || is_done.get()), check);
+        let (sent, ()) = futures::join!(
+            overlap(&node.address, ["moves"; 2], || is_done.get()),
+            check
+        );
         until("the copy", || copied() == (sent, 0));
         assert_eq!(
             ask(&mut session, WITH_INPUT).await.unwrap().values,
             format!("{sent} 0 0 0")
         );
+    });
+}
+
+#[test]
+fn views_without_a_common_input_have_the_same_transactions() {
+    const QUERIES: [&str; 2] = [
+        "SELECT c.moves, c.n + d.n FROM credited c, debited d",
+        "SELECT c.moves, c.n + (SELECT coalesce(sum(n), 0) FROM debits) FROM credited c",
+    ];
+    block_on(async || {
+        let dir = tempfile::tempdir().unwrap();
+        let node = Node::spawn(Node::server(dir.path(), "127.0.0.1:0"));
+        for (topic, view) in [("credits", "credited"), ("debits", "debited")] {
+            node.must(&format!("topic create {topic} --partitions 3"));
+            let statements = format!(
+                "CREATE SOURCE {topic} (id INT, n INT);
+                CREATE MATERIALIZED VIEW {view} AS SELECT count(*) AS moves, coalesce(sum(n), 0) AS n FROM {topic}"
+            );
+            succeeded(sql(&node, &["--wait"], &statements));
+        }
+        let (is_done, mut session) = (std::cell::Cell::new(false), indexed(&node.address));
+        let check = async {
+            let (began, mut counts) = (Instant::now(), BTreeSet::new());
+            while counts.len() < 40 {
+                assert!(began.elapsed() < MAX_WAIT, "{counts:?}");
+                for query in QUERIES {
+                    let answer = ask(&mut session, query).await.unwrap();
+                    let (moves, sum) = answer.values.split_once(' ').unwrap();
+                    assert_eq!(sum, "0", "{query}: {answer:?}");
+                    counts.insert(moves.to_owned());
+                }
+            }
+            is_done.set(true);
+        };
+        futures::join!(
+            overlap(&node.address, ["credits", "debits"], || is_done.get()),
+            check
+        );
+    });
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_view_and_a_sink_name_the_open_transaction_that_they_wait_for() {
+    block_on(async || {
+        let dir = tempfile::tempdir().unwrap();
+        let node = Node::spawn(Node::server(dir.path(), "127.0.0.1:0"));
+        node.must("topic create moves --partitions 1");
+        let statements = format!(
+            "CREATE SOURCE moves (id INT, n INT);
+            CREATE MATERIALIZED VIEW total AS SELECT count(*) AS moves FROM moves;
+            CREATE SINK copy FROM moves WITH (connector = 'sqlite', path = '{}', table = 'moves')",
+            dir.path().join("copy.db").display()
+        );
+        succeeded(sql(&node, &["--wait"], &statements));
+        let cluster = Cluster::connect(options(&node.address)).await.unwrap();
+        let mut long = claim(&cluster, "long").await;
+        send(&mut long, ("moves", 0), 1, 1).await;
+        let waiting = || {
+            let jobs = sql(&node, &[], "SHOW JOBS").out;
+            jobs.matches("an open transaction in moves-0").count()
+        };
+        until("both to name it", || waiting() == 2);
+        commit(&mut long).await;
+        until("both to go on", || waiting() == 0);
     });
 }

@@ -9,6 +9,7 @@ use mainstem_jobs::points::{Accuracy, CommitPointEntry, PointWriter, TopicVersio
 use mainstem_jobs::{JobLog, LogError, PartitionOffsets};
 use mainstem_protocol::Str;
 
+use super::catch_up::CatchUpAnswers;
 use super::drifts::Drifts;
 use super::since;
 use crate::limits::ENDS_AGE;
@@ -31,6 +32,7 @@ pub(super) struct SourcePoints {
     is_partial: bool,
     looked_at: i64,
     pub(super) drifts: Drifts,
+    pub(super) answers: CatchUpAnswers,
 }
 
 impl SourcePoints {
@@ -40,8 +42,10 @@ impl SourcePoints {
         id: Str,
         (is_inside, drifts): (bool, Drifts),
     ) -> Result<Self, LogError> {
+        let writer = PointWriter::start(log, id.clone()).await?;
         let mut points = Self {
-            writer: PointWriter::start(log, id.clone()).await?,
+            answers: CatchUpAnswers::new(log, id.clone(), writer.run()),
+            writer,
             topics: BTreeMap::new(),
             used: BTreeSet::new(),
             epoch: 0,

@@ -248,6 +248,7 @@ impl Running<'_> {
             points.announce(log, &topics, is_inside).await?;
             let ends = self.outbox.commit_at(task, log, &step.offsets).await?;
             points.note_commit(log, (&topics, &ends), is_inside).await?;
+            points.answers.answer(log, &mut *self.source).await?;
         } else {
             self.outbox.commit(task, log, &step.offsets).await?;
         }

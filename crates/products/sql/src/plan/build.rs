@@ -93,6 +93,7 @@ pub(super) async fn build(
         sources: sources.collect(),
         identities: identities.collect(),
         processing: walker.processing.clone(),
+        awaits_tables: walker.awaits_tables,
         result,
         stages,
         layout: builder.layout,

@@ -73,7 +73,10 @@ impl Walker {
             false if self.waits_for_rows(join, [&left, &right]) => {
                 self.waiting_join(plan, join, (left, right), pairs)
             }
-            false => self.join_by(plan, join.join_type, (left, right), pairs),
+            false => {
+                self.note_final_join(join, [&left, &right]);
+                self.join_by(plan, join.join_type, (left, right), pairs)
+            }
         }
     }
 

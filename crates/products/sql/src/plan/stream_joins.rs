@@ -133,7 +133,19 @@ impl Walker {
         )
     }
 
-    /// Plans such a join. Earlier joins get their own stages, so that events wait for one table, and by the whole key.
+    /// Notes a plain join that decides an event without a row for good, as an outer join does.
+    pub(super) fn note_final_join(&mut self, join: &Join, sides: [&Fragment; 2]) {
+        let stream = self.stream_side(join).map(|at| sides[at]);
+        // With an aggregate above, the join is planned again, and follows its table.
+        if self.edition >= Edition::Complete
+            && self.stream_join != StreamJoin::Found
+            && stream.is_some_and(|it| !it.growth.is_bounded)
+        {
+            (self.awaits_tables, self.needed) = (true, Edition::Complete);
+        }
+    }
+
+    /// Plans a join that waits for its rows. Earlier joins get their own stages, so that events wait for one table, and by the whole key.
     pub(super) fn waiting_join(
         &mut self,
         plan: &LogicalPlan,

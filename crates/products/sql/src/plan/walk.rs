@@ -83,6 +83,8 @@ pub(super) struct Walker {
     pub(super) ttl: Option<i64>,
     /// Set on the way from an aggregate down to its joins.
     pub(super) stream_join: StreamJoin,
+    /// See [`mainstem_views::pipeline::StagePipeline::awaits_tables`].
+    pub(super) awaits_tables: bool,
 }
 
 /// What a stage does.

@@ -49,6 +49,38 @@ impl<L: JobLog> Member<'_, L> {
         Ok(records)
     }
 
+    /// Like [`Self::read`], but only of the job's tables. `None` once they are at the goal.
+    pub(crate) async fn read_tables(
+        &mut self,
+        bytes: usize,
+    ) -> Result<Option<RecordList>, LogError> {
+        let reading = self.reading.as_mut().expect("it has joined");
+        let streams = (reading.assigned.keys()).filter(|it| !self.job.tables.contains(&it.0));
+        let paused = std::mem::replace(&mut reading.paused, streams.cloned().collect());
+        let records = match self.has_unread() {
+            true => self.read(bytes).await.map(Some),
+            false => Ok(None),
+        };
+        self.reading.as_mut().expect("it has joined").paused = paused;
+        records
+    }
+
+    /// Moves the goal of the turn to those of these ends that are after its cut. Returns their partitions, which are read again from the cut's end.
+    pub(crate) fn extend_turn(&mut self, mut ends: PartitionOffsets) -> Vec<TopicPartition> {
+        let reading = self.reading.as_mut().expect("it has joined");
+        let positions = reading.positions();
+        ends.retain(|place, end| {
+            reading.goal.get(place) <= Some(end) && reading.ends.get(place) < Some(end)
+        });
+        for (place, end) in &ends {
+            reading.advance(place, positions[place], reading.epochs.get(place).copied());
+            reading.beyond.remove(place);
+            reading.ends.insert(place.clone(), *end);
+            reading.goal.insert(place.clone(), *end);
+        }
+        ends.into_keys().collect()
+    }
+
     /// Returns the records of the next turn and the positions after them, if they are cached before the commit that ends this turn is complete.
     ///
     /// No position moves. The next [`Self::read`] returns the same list, unless the turn has changed.

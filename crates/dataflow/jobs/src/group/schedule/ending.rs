@@ -19,6 +19,10 @@ impl Node {
 }
 
 impl Schedule {
+    pub(crate) fn has_last_epoch(&self, job: &Str) -> bool {
+        self.nodes.get(job).is_some_and(|it| it.last.is_some())
+    }
+
     /// The outputs of the views that end together.
     fn ending(&self) -> BTreeMap<u64, Vec<Str>> {
         let mut sets = BTreeMap::<u64, Vec<Str>>::new();

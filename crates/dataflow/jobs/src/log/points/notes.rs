@@ -69,8 +69,12 @@ pub fn pattern(prefix: &str) -> Str {
 impl PointIndex {
     /// The note of one writer.
     pub fn note(&self, writer: &str, name: &str) -> Option<&Str> {
+        self.entry(writer, name)?.note.as_ref()
+    }
+
+    pub(super) fn entry(&self, writer: &str, name: &str) -> Option<&CommitPointEntry> {
         let (_, track) = self.tracks_of(name).find(|it| *it.0 == *writer)?;
-        track.entry.note.as_ref()
+        Some(&track.entry)
     }
 
     /// The warning for the readers of a topic that differs from its table.
