@@ -90,7 +90,7 @@ impl QuerySnapshot {
         (cluster, own): (&Cluster, &ClusterOptions),
         roles: &BTreeMap<Str, WriterRole>,
     ) -> Result<Self, ClientError> {
-        let mut max_wait = SnapshotWait::new();
+        let (mut max_wait, mut has_lacked) = (SnapshotWait::new(), false);
         loop {
             let began = Instant::now();
             let topics = find(cluster, roles).await?;
@@ -111,7 +111,9 @@ impl QuerySnapshot {
                 },
             };
             let lacks_partitions = search.lacks_partitions(&points.borrow());
-            if lacks_partitions && max_wait.allows_another_search().await {
+            // The first further search is due however long the query has waited.
+            let is_again = std::mem::replace(&mut has_lacked, lacks_partitions);
+            if lacks_partitions && (!is_again || max_wait.allows_another_search().await) {
                 continue;
             }
             let (chosen, mut is_old, mut doubt) = fall_back(found, &search, &points.borrow());

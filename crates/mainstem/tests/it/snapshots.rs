@@ -241,6 +241,30 @@ fn a_query_without_a_common_moment_fails_and_names_the_stale_view() {
     });
 }
 
+/// The point is ahead of the metadata that the query has found, as after a wait during which the topic has grown.
+#[test]
+fn a_query_reads_the_added_partition_that_a_view_has_processed() {
+    block_on(async || {
+        let mut scene = Scene::new().await;
+        scene.set("x", 1, 1).await;
+        scene.set("v", 1, 1).await;
+        scene.publish("e v - 1 - 1, e x i 1 - 1 1").await;
+        let (cluster, address) = (&scene.cluster, &scene.node.address);
+        let grow = async {
+            let mut earlier = Session::new(options(address), ".".into());
+            ask(&mut earlier, "SELECT count(*) FROM y").await.unwrap();
+            scene.node.must("topic alter x --partitions 2 --yes");
+            let topic = Str::from("x");
+            let mut record = NewRecord::new(&topic, Some(br#"{"id":2}"#), Some(br#"{"id":2}"#));
+            record.partition = Some(1);
+            let producer = Producer::new(cluster, ProducerOptions::default());
+            producer.send(record).await.unwrap().await.unwrap();
+        };
+        let query = ask(&mut scene.scanning, "SELECT count(*) FROM x, v");
+        assert_eq!(futures::join!(query, grow).0.unwrap().values, "2");
+    });
+}
+
 #[test]
 fn an_index_hides_an_epoch_until_it_is_whole() {
     block_on(async || {
