@@ -133,6 +133,9 @@ impl Clock {
         let is_future = self.timing.doubts_future && event.time() > present;
         let doubts_leaps = self.timing.idle_partitions != IdlePartitions::Skipped;
         let partition = self.partition(record.topic, record.partition);
+        if let Some((_, looked_at)) = partition.old_end.take_if(|it| it.0 <= record.offset) {
+            partition.settle(looked_at);
+        }
         if is_future {
             partition.doubts.add_future(event);
             return partition.watermark.max(least);
@@ -196,10 +199,8 @@ impl Clock {
             if self.timing.sorted.contains(&partition.place.0) {
                 partition.doubts.leaps.clear();
             }
-            if partition.is_at_end
-                && let Some(reached) = partition.doubts.settle(self.looked_at)
-            {
-                partition.watermark = partition.watermark.max(reached);
+            if partition.is_at_end {
+                partition.settle(self.looked_at);
             }
         }
     }
@@ -326,6 +327,9 @@ impl Clock {
             let range = topic.and_then(|topic| topic.partitions.get(&position.partition));
             let partition = self.partition(&position.topic, position.partition);
             partition.is_at_end = range.is_some_and(|range| position.next >= range.end);
+            if partition.old_end.is_none() && !partition.doubts.is_empty() {
+                partition.old_end = range.map(|it| (it.end, looked_at.min(now)));
+            }
             partition.active_at = partition.active_at.min(now);
             for leap in &mut partition.doubts.leaps {
                 leap.at = leap.at.min(now);

@@ -120,3 +120,53 @@ impl Doubts {
         (reached >= lowest).then_some(reached.min(highest.watermark))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use mainstem_protocol::Str;
+
+    use super::*;
+    use crate::{IdlePartitions, InputPosition, LogTopic, MemoryLog, Timing};
+
+    /// Each second, the job reads one record. The doubt ends once it has passed a log end from a second after the first one.
+    #[test]
+    fn a_job_that_always_lags_comes_to_trust_its_first_event() {
+        let (log, name) = (MemoryLog::default(), Str::from("events"));
+        log.create(&name, 1);
+        (0..10).for_each(|_| log.write(&name, None, None));
+        let mut clock = Clock::at(0);
+        clock.set_timing(Timing {
+            topics: vec![name.clone()],
+            idle_partitions: IdlePartitions::Awaited,
+            ..Timing::default()
+        });
+        for record in log.records(&name) {
+            let at = record.offset;
+            let topic = LogTopic {
+                name: name.clone(),
+                id: Str::default(),
+                growths: 0,
+                partitions: [(0, 0..at + 3)].into(),
+            };
+            let position = InputPosition {
+                topic: name.clone(),
+                topic_id: Str::default(),
+                partition: 0,
+                next: at + 1,
+            };
+            clock.survey(
+                at * 1000,
+                (&[(name.clone(), topic)].into(), at * 1000),
+                vec![position],
+            );
+            clock.judge(
+                &record.borrowed(),
+                EventStamp {
+                    watermark: at,
+                    delay: 0,
+                },
+            );
+            assert_eq!(clock.advance(), if at < 4 { Clock::START } else { at });
+        }
+    }
+}

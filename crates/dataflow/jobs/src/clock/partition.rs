@@ -23,6 +23,8 @@ pub(super) struct Partition {
     /// The wall clock at its last event.
     pub(super) active_at: i64,
     pub(super) is_at_end: bool,
+    /// While it has doubts: a log end, and when that was looked at. A busy job is never at the newest end, but it passes this one.
+    pub(super) old_end: Option<(i64, i64)>,
     pub(super) is_idle: bool,
     /// Records that the job's watermark hasn't reached. Their rows may still be in the state.
     ahead: VecDeque<Stretch>,
@@ -36,6 +38,7 @@ impl Partition {
             doubts: Doubts::default(),
             active_at: now,
             is_at_end: false,
+            old_end: None,
             is_idle: false,
             ahead: VecDeque::new(),
         }
@@ -61,6 +64,12 @@ impl Partition {
     pub(super) fn trusted(&self) -> i64 {
         let leap = self.doubts.leaps.first();
         leap.map_or(self.watermark, |leap| leap.from)
+    }
+
+    /// See [`Doubts::settle`].
+    pub(super) fn settle(&mut self, looked_at: i64) {
+        let reached = self.doubts.settle(looked_at);
+        self.watermark = self.watermark.max(reached.unwrap_or(Clock::START));
     }
 
     /// Returns to the watermark before a false leap.
