@@ -118,6 +118,34 @@ def lone() -> None:
             print(f"{len(views)} views, a lone event: {median(ages) * 1000:.1f} ms, {syncs:.1f} syncs, {requests_of(cost, len(ages))}")
 
 
+def transactions() -> None:
+    """Like `lone` and `backlog`, but each event or each thousand is a transaction. An age counts from the start of its commit."""
+    with pipeline() as it:
+        it.producer = Producer({"bootstrap.servers": it.node.bootstrap, "transactional.id": "bench", "linger.ms": 0, "log_level": 0})
+        it.producer.init_transactions()
+
+        def commit(count: int) -> float:
+            it.producer.begin_transaction()
+            it.send(count)
+            it.producer.flush()
+            began = time.monotonic()
+            it.producer.commit_transaction()
+            return began
+
+        for _ in range(2000):
+            commit(1000)
+        began = time.monotonic()
+        it.create(THREE)
+        receive, ages = it.follow(), []
+        receive()
+        print(f"3 views, a backlog of transactions: {it.sent / (time.monotonic() - began):,.0f} events a second")
+        for _ in paced(10):
+            began = commit(1)
+            receive()
+            ages.append(time.monotonic() - began)
+        print(f"3 views, a lone transaction: {median(ages) * 1000:.1f} ms")
+
+
 def cores(*options: str) -> None:
     with pipeline(*options) as it:
         it.create(THREE)
@@ -270,4 +298,4 @@ def database() -> None:
     print(f"from a commit through 3 views to a sink's row: {ours * 1000:.1f} ms; logical replication: {theirs * 1000:.2f} ms; ratio {ours / theirs:.0f}")
 
 
-run_chosen(lone, steady, interval, backlog, replicated, bare, many, heavy, restart, database)
+run_chosen(lone, transactions, steady, interval, backlog, replicated, bare, many, heavy, restart, database)
