@@ -1,6 +1,8 @@
 """An application commits an order in its database, and then sends a payment to Kafka. An outer join must never miss that order."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import wait as wait_for
 
 import capture
 import pytest
@@ -42,9 +44,7 @@ class Shop:
             assert self.rows(view) == expected, view
 
 
-@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
-def test_an_outer_join_waits_for_the_source_of_its_table(kind, node, request):
-    server = request.getfixturevalue(kind)
+def open_shop(kind, server, node):
     schema = "public" if kind == "postgres" else server.DATABASE
     source = capture.source(server, "cdc", {}) if kind == "postgres" else server.source("cdc", {"key.converter": JSON, "value.converter": JSON})
     server.sql("CREATE TABLE orders (id INT PRIMARY KEY, city VARCHAR(20))")
@@ -55,14 +55,19 @@ def test_an_outer_join_waits_for_the_source_of_its_table(kind, node, request):
         CREATE TABLE orders (id INT PRIMARY KEY, city TEXT) WITH (topic = 'cdc.{schema}.orders', format = 'debezium');
         CREATE MATERIALIZED VIEW named AS SELECT id, city FROM orders WHERE city <> '';
         {"".join(f"CREATE MATERIALIZED VIEW {view} AS {query};" for view, query in VIEWS.items())}""")
-    shop = Shop(server, node)
+    return Shop(server, node)
+
+
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_an_outer_join_waits_for_the_source_of_its_table(kind, node, request):
+    shop = open_shop(kind, request.getfixturevalue(kind), node)
     for _ in range(2):
         shop.sell(100)
         shop.compare()
 
     node.stop("cdc")
     shop.sell(10)
-    wait("the views to name the source", lambda: node.sql("SHOW JOBS").count("cdc-0 has caught up") == len(VIEWS))
+    wait("the views to name the source", lambda: node.sql("SHOW JOBS").count("waits for the source that writes topic") == len(VIEWS))
     node.restart()
     shop.sell(10)
     assert len(shop.rows("direct")) == 200
@@ -76,3 +81,26 @@ def test_an_outer_join_waits_for_the_source_of_its_table(kind, node, request):
     shop.paid += 1
     node.call("DELETE", "/connectors/cdc")
     shop.compare()
+
+
+def test_no_order_is_missed_at_the_switch_of_the_view_before_the_join(postgres, node):
+    shop = open_shop("postgres", postgres, node)
+    shop.sell(10)
+    shop.compare()
+    with ThreadPoolExecutor() as pool:
+        for city in "ab":
+            replaced = pool.submit(node.sql, f"CREATE OR REPLACE FORCE MATERIALIZED VIEW named AS SELECT id, city FROM orders WHERE city <> '{city}'")
+            while not wait_for([replaced], timeout=0.02).done:
+                shop.sell(1)
+            replaced.result()
+            shop.compare()
+
+
+def test_a_commit_that_is_not_flushed_counts(postgres, node):
+    """The first one is also the first row of its table."""
+    shop = open_shop("postgres", postgres, node)
+    for statement in ["ALTER SYSTEM SET synchronous_commit = off", "ALTER SYSTEM SET wal_writer_delay = '2s'", "SELECT pg_reload_conf()"]:
+        postgres.sql(statement)
+    for _ in range(3):
+        shop.sell(5)
+        shop.compare()

@@ -37,7 +37,7 @@ use self::submission::Submission;
 use crate::log::{LogError, LogTopic};
 use crate::status::Gauges;
 
-pub(crate) use member::Member;
+pub(crate) use member::{Member, TableSupply};
 pub(crate) use running::Groups;
 pub use running::{GroupPlan, RunningGroupGuard};
 

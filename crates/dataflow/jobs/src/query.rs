@@ -115,6 +115,8 @@ struct Query<B> {
     open_transactions: OpenTransactionWatch,
     /// The sources of its tables have caught up with the events before these offsets. See [`Body::awaits_tables`].
     awaited: PartitionOffsets,
+    /// True while it reads no events, because a replacement has stopped the views that write its tables.
+    defers_events: bool,
     /// The commit that ends the turn, until it is complete.
     open: Option<OpenCommit>,
     ahead: Option<Ahead>,
@@ -134,6 +136,7 @@ impl<B: Body> Query<B> {
             held_back: None,
             open_transactions: OpenTransactionWatch::default(),
             awaited: PartitionOffsets::new(),
+            defers_events: false,
             open: None,
             ahead: None,
         }

@@ -103,7 +103,7 @@ impl Capture {
                 }
                 let answered = old.points.index().borrow().answered(&old.writer);
                 if let Some((run, _)) = answered.filter(|_| after.is_none()) {
-                    let (writer, gone) = catch_up::answer(&old.writer, run + 1, None);
+                    let (writer, gone) = catch_up::answer(&old.writer, run + 1, None, None);
                     old.publish(&writer, &gone).await;
                 }
                 for (writer, mut ended) in [(notes::SNAPSHOTS, snapshots), (&old.writer, left)] {

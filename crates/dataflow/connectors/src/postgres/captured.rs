@@ -12,7 +12,6 @@ use pgwire_replication::Lsn;
 use super::catalog::{self, TableEntry, TableName};
 use super::error::Result;
 use super::events::Events;
-use super::limits::COMMIT_DELAY_MAX;
 use super::pgoutput::data_row;
 use super::position::{Copied, Position, parse_lsn};
 use super::provenance::Provenance;
@@ -132,8 +131,6 @@ fn absent(settings: &Settings, entries: &[TableEntry], unlogged: &[TableName]) -
 impl Tables {
     async fn next_rows(&mut self) -> Result<Option<Vec<Record>>> {
         let Some(scan) = self.scans.get_mut(self.current) else {
-            // A query sees an asynchronous commit before the WAL has it on disk.
-            tokio::time::sleep(COMMIT_DELAY_MAX).await;
             (self.current, self.end) = (0, catalog::wal_end(&mut self.session).await?);
             return Ok(None);
         };

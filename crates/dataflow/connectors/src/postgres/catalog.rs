@@ -422,8 +422,11 @@ pub async fn slot(session: &mut Session, name: &str) -> Result<Option<SlotEntry>
     Ok(session.select(&sql).await?.pop())
 }
 
-/// The end of the WAL on disk. A replication stream can't get further.
+/// A position after all commits so far, which a replication stream will soon reach.
+///
+/// A stream has only flushed WAL, and the server may not flush the records of an open transaction for many seconds. An empty commit makes it do so.
 pub async fn wal_end(session: &mut Session) -> Result<Lsn> {
-    let [end] = session.row("SELECT pg_current_wal_flush_lsn()").await?;
+    let sql = "SELECT lsn, CASE WHEN lsn > pg_current_wal_flush_lsn() THEN txid_current() END FROM pg_current_wal_insert_lsn() lsn";
+    let [end, _] = session.row(sql).await?;
     parse_lsn(&end)
 }

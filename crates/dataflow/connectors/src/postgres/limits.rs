@@ -33,8 +33,6 @@ pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 pub const ABANDONED_AFTER: Duration = Duration::from_secs(60);
 /// How often the slot and the list of tables are checked.
 pub const MONITOR_INTERVAL: Duration = Duration::from_secs(10);
-/// How long the server may take to flush an asynchronous commit: three times the default `wal_writer_delay`.
-pub const COMMIT_DELAY_MAX: Duration = Duration::from_millis(600);
 /// How often and how long `DROP SOURCE` waits until its slot is free.
 pub const DISCARD_TRIES: usize = 50;
 pub const DISCARD_PAUSE: Duration = Duration::from_millis(100);

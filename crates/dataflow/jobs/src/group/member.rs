@@ -19,6 +19,7 @@ use mainstem_protocol::Str;
 use tokio::sync::Notify;
 
 use self::read::Cached;
+pub(crate) use self::read::TableSupply;
 use super::schedule::{Joining, Outcome};
 use super::{Board, GroupMembership, JobGroup};
 use crate::body::write_buffer::WriteBuffer;
@@ -382,11 +383,6 @@ impl<'a, L: JobLog> Member<'a, L> {
             });
         }
         Ok(self.turn.is_some())
-    }
-
-    /// True if the job computes its last epoch, for a replacement. Fails if this start of it has ended.
-    pub(crate) fn is_ending(&self) -> Result<bool, LogError> {
-        self.change(|board| board.schedule.has_last_epoch(&self.job.name))
     }
 
     pub(crate) fn has_turn(&self) -> bool {

@@ -3,19 +3,21 @@
 //! Example: a shop commits an order in its database, and then sends a payment to Kafka. The payment arrives first, and finds no order. The view
 //! drops that step, and waits until the capture source has everything that the database has now, and the views between have processed it.
 //! Then it reads its tables to their ends, even past the goal of its turn, and computes the step again.
+//!
+//! The views between can't catch up while a replacement stops them. The view then puts its events back, and leaves them to its successor.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_access::own_names::PREFIX;
 use mainstem_client::RecordList;
-use mainstem_problem::{Problem, ProblemKind};
+use mainstem_problem::{Problem, ProblemKind, Subject};
 use mainstem_protocol::Str;
 
 use super::Query;
 use crate::body::Body;
 use crate::clock::ms;
-use crate::clock::upstream::Upstream;
-use crate::group::Member;
+use crate::clock::upstream::{Relay, Upstream};
+use crate::group::{Member, TableSupply};
 use crate::job::JobError;
 use crate::limits::{QUIET_WAIT, STEP_BYTES, TABLES_GLANCE};
 use crate::log::{JobLog, LogError, LogTopic, PartitionOffsets};
@@ -34,6 +36,25 @@ impl<B: Body> Query<B> {
             })
     }
 
+    /// Pauses the partitions that are ahead of the watermark, and those whose events are deferred.
+    pub(super) fn pause_streams(
+        &mut self,
+        log: &mut Member<'_, impl JobLog>,
+        session: &mut Session<'_>,
+    ) -> Result<(), LogError> {
+        let mut places = session.state_store.clock.ahead();
+        self.defers_events = self.defers_events && log.table_supply()? == TableSupply::Ends;
+        if self.defers_events {
+            let all = session.inputs.positions().keys();
+            places.extend(
+                all.filter(|it| !session.job.tables.contains(&it.0))
+                    .cloned(),
+            );
+        }
+        session.inputs.pause(log, places);
+        Ok(())
+    }
+
     /// Commits the rest of a step, after the records that its tables get until their sources have caught up.
     pub(super) async fn step_after_tables(
         &mut self,
@@ -42,25 +63,25 @@ impl<B: Body> Query<B> {
         rest: &RecordList,
     ) -> Result<(), JobError> {
         // One wait serves all events that exist by now, so a backlog needs no further one.
-        self.awaited = session
-            .inputs
-            .topics()
-            .values()
-            .flat_map(LogTopic::ends)
-            .collect();
+        let topics = session.inputs.topics().values();
+        let mut awaited = PartitionOffsets::from_iter(topics.flat_map(LogTopic::ends));
         for (place, next) in log.positions() {
-            let end = self.awaited.entry(place.clone()).or_default();
+            let end = awaited.entry(place.clone()).or_default();
             *end = (*end).max(*next);
         }
         let status = session.status;
         let waited = status
             .unless_stopped(self.await_writers(log, session))
             .await;
-        waited.ok_or(JobError::Stopped)??;
-        session.inputs.look(log).await?;
-        let ends = table_ends(log, session).await?;
-        for place in log.extend_turn(ends) {
-            session.inputs.overlap.take_all(&place);
+        self.defers_events = waited.ok_or(JobError::Stopped)?? == TableSupply::Ends;
+        self.note_doubt(session, None);
+        if !self.defers_events {
+            self.awaited = awaited;
+            session.inputs.look(log).await?;
+            let ends = table_ends(log, session).await?;
+            for place in log.extend_turn(ends) {
+                session.inputs.overlap.take_all(&place);
+            }
         }
         let (mut rows, mut events) = (RecordList::default(), RecordList::default());
         for run in rest.runs() {
@@ -69,6 +90,10 @@ impl<B: Body> Query<B> {
                 true => rows.push_offsets(run, 0..log.positions()[run.place()]),
                 false => events.push_offsets(run, 0..i64::MAX),
             }
+        }
+        if self.defers_events {
+            session.inputs.put_back(log, &std::mem::take(&mut events));
+            self.pause_streams(log, session)?;
         }
         loop {
             let more = status.unless_stopped(log.read_tables(STEP_BYTES)).await;
@@ -90,11 +115,12 @@ impl<B: Body> Query<B> {
         Ok(())
     }
 
+    /// Waits until the tables have caught up, or can't do so.
     async fn await_writers(
         &mut self,
         log: &mut Member<'_, impl JobLog>,
         session: &Session<'_>,
-    ) -> Result<(), LogError> {
+    ) -> Result<TableSupply, LogError> {
         let (fillers, began_at) = (self.body.fillers(), log.now());
         let origins = fillers
             .iter()
@@ -106,34 +132,38 @@ impl<B: Body> Query<B> {
         loop {
             {
                 let index = points.borrow_and_update();
-                requests.retain(|source, number| {
-                    index.answered(source).is_some_and(|it| it.1 < *number)
+                requests.retain(|source, it| {
+                    index
+                        .answered(source)
+                        .is_some_and(|(_, number)| number < it.number)
                 });
             }
-            // The views before one that ends for a replacement compute no further epoch.
-            let waits_for_views = !log.is_ending()? && requests.is_empty();
-            if waits_for_views {
+            let supply = log.table_supply()?;
+            if supply == TableSupply::Continues && requests.is_empty() {
                 views.look(log).await?;
             }
-            let view = views.awaited().filter(|_| waits_for_views).map(|it| &it.id);
-            let Some(writer) = requests.keys().next().or(view) else {
-                self.note_doubt(session, None);
-                return Ok(());
+            let view = views.awaited().filter(|_| supply == TableSupply::Continues);
+            let doubt = match (requests.values().next(), view) {
+                _ if supply == TableSupply::Ends => return Ok(supply),
+                (None, None) => return Ok(supply),
+                _ if (log.now() - began_at).abs() < ms(QUIET_WAIT) => None,
+                (Some(CatchUpRequest { topic, .. }), _) => {
+                    let source = format!(
+                        "the source that writes topic {topic}, which is paused, down or behind"
+                    );
+                    Some(waits_for(&source).about(Subject::topic(topic)))
+                }
+                (None, Some(Relay { id, .. })) => {
+                    Some(waits_for(id.strip_prefix(PREFIX).unwrap_or(id)))
+                }
             };
-            if (log.now() - began_at).abs() >= ms(QUIET_WAIT) {
-                let name = writer.strip_prefix(PREFIX).unwrap_or(writer);
-                let cause = format!(
-                    "it waits until {name} has caught up, because an event has found no row in its table"
-                );
-                self.note_doubt(
-                    session,
-                    Some(Problem::new(ProblemKind::WaitsForWriter, cause)),
-                );
+            if doubt.is_some() {
+                self.note_doubt(session, doubt);
                 // A restore or compaction can lose a request.
-                let lost = requests
+                if requests
                     .iter()
-                    .any(|(source, number)| points.borrow().asked(source) < *number);
-                if lost {
+                    .any(|(source, it)| points.borrow().asked(source) < it.number)
+                {
                     requests = ask_sources(log, &origins).await?;
                 }
             }
@@ -146,28 +176,42 @@ impl<B: Body> Query<B> {
     }
 }
 
-/// Asks the capture sources that write these topics to catch up. Returns the number of each request.
+fn waits_for(writer: &str) -> Problem {
+    let cause = format!("an event has found no row in its table, so it waits for {writer}");
+    Problem::new(ProblemKind::WaitsForWriter, cause)
+}
+
+/// A request to the source that writes a topic.
+struct CatchUpRequest {
+    number: u64,
+    topic: Str,
+}
+
+/// Asks the capture sources that write these topics to catch up.
 async fn ask_sources(
     log: &mut impl JobLog,
     topics: &[Str],
-) -> Result<BTreeMap<Str, u64>, LogError> {
+) -> Result<BTreeMap<Str, CatchUpRequest>, LogError> {
     let (found, points) = (log.find_all(topics).await?, log.points());
     log.sync_points().await?;
-    let mut requests = {
+    let mut requests = BTreeMap::new();
+    for topic in found.values() {
         let index = points.borrow();
-        let writers = found.values().filter_map(|it| Some(index.writer_of(it)?.0));
-        let number = |source: &Str| Some(index.answered(source)?.1.max(index.asked(source)) + 1);
-        BTreeMap::from_iter(writers.filter_map(|it| Some((it.clone(), number(it)?))))
-    };
-    for (source, number) in &requests {
-        let (writer, entries) = catch_up::request(source, *number);
+        requests.extend(index.sources_of(topic).into_iter().filter_map(|source| {
+            let number = index.answered(&source)?.1.max(index.asked(&source)) + 1;
+            let topic = topic.name.clone();
+            Some((source, CatchUpRequest { number, topic }))
+        }));
+    }
+    for (source, it) in &requests {
+        let (writer, entries) = catch_up::request(source, it.number);
         log.publish_point(&writer, &entries).await?;
     }
     if !requests.is_empty() {
         log.sync_points().await?;
     }
     // A dry run publishes nothing.
-    requests.retain(|source, number| points.borrow().asked(source) >= *number);
+    requests.retain(|source, it| points.borrow().asked(source) >= it.number);
     Ok(requests)
 }
 

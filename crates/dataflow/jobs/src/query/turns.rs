@@ -105,7 +105,7 @@ impl<B: Body> Query<B> {
             let is_asked = intake.take_request();
             is_due |= self.look(log, session, is_asked).await?;
             let is_filled = !fillers.look(log, session).await?;
-            session.inputs.pause(log, session.state_store.clock.ahead());
+            self.pause_streams(log, session)?;
             session.survey(log.now(), RecordList::EMPTY);
             is_due |= session.state_store.clock.is_due();
             let wait = match is_asked {
@@ -246,7 +246,7 @@ impl<B: Body> Query<B> {
             session.group.clear_debt();
         }
         // The step may have moved the watermark, and so resumed a partition.
-        session.inputs.pause(log, session.state_store.clock.ahead());
+        self.pause_streams(log, session)?;
         if let Some(open) = self.open.take() {
             self.ahead = self.compute_ahead(log, session).await?;
             self.complete(log, session, open).await?;

@@ -9,7 +9,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_client::cut::PartitionRanges;
-use mainstem_client::{BorrowedRecord, Record};
+use mainstem_client::{BorrowedRecord, Record, RecordList};
 use mainstem_problem::{Problem, ProblemKind, Subject};
 use mainstem_protocol::Str;
 
@@ -242,6 +242,24 @@ impl Inputs {
             .into_iter();
         self.positions
             .extend(held.map(|it| ((it.topic, it.partition), it.next)));
+    }
+
+    /// Makes the job read these records of streams again.
+    pub(crate) fn put_back(&mut self, log: &mut impl JobLog, unprocessed: &RecordList) {
+        self.overlap.put_back(self.taken(unprocessed));
+        let before = self.progress(&mut unprocessed.firsts()).into_iter();
+        (self.positions).extend(before.map(|it| ((it.topic, it.partition), it.next)));
+        self.assign(log);
+    }
+
+    /// The offsets that the job has taken after its positions, without `unprocessed` records.
+    pub(crate) fn taken(&self, unprocessed: &RecordList) -> PartitionRanges {
+        self.overlap.taken(|place| {
+            let mut firsts = unprocessed.firsts();
+            let first = firsts.find(|it| (it.topic, it.partition) == (&place.0, place.1));
+            let end = first.map_or(i64::MAX, |it| it.offset);
+            self.positions[place].min(end)..end
+        })
     }
 
     /// Moves the positions back to these limits, until the next [`Self::advance`].

@@ -30,6 +30,16 @@ impl Overlap {
         self.taken = taken;
     }
 
+    /// Counts only these offsets as taken from the streams. The job reads the others again.
+    pub(super) fn put_back(&mut self, taken: PartitionRanges) {
+        self.taken = taken;
+        let streams = self
+            .read
+            .iter_mut()
+            .filter(|it| !self.tables.contains(&it.0.0));
+        streams.for_each(|(_, read)| read.end = read.start);
+    }
+
     pub(crate) fn has_transactions(&self) -> bool {
         !self.taken.is_empty()
     }

@@ -143,12 +143,7 @@ impl<'a> Session<'a> {
         }
         self.state_store
             .set_progress(self.inputs.skipped(), positions, log.epochs());
-        let taken = self.inputs.overlap.taken(|place| {
-            let mut firsts = unprocessed.firsts();
-            let first = firsts.find(|it| (it.topic, it.partition) == (&place.0, place.1));
-            let end = first.map_or(i64::MAX, |it| it.offset);
-            self.inputs.positions()[place].min(end)..end
-        });
+        let taken = self.inputs.taken(unprocessed);
         self.state_store.set_taken(self.inputs.topics(), &taken);
         let now = log.now();
         let letters: Vec<Letter<'_>> = rejected.iter().map(Letter::new).collect();

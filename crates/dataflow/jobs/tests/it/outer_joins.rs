@@ -98,7 +98,7 @@ async fn shop(log: &MemoryLog, mut rng: SeededRng, is_done: impl Fn() -> bool) {
         answered = mark
             .take_if(|it| it.1 <= copied)
             .map_or(answered, |it| it.0);
-        let (name, entries) = catch_up::answer("cdc", writer.run(), Some(answered));
+        let (name, entries) = catch_up::answer("cdc", writer.run(), Some(answered), None);
         client.publish_point(&name, &entries).await.unwrap();
         if is_done() {
             return;

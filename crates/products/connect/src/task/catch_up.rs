@@ -35,6 +35,7 @@ impl CatchUpAnswers {
         &mut self,
         log: &mut impl JobLog,
         source: &mut dyn Source,
+        pattern: Option<&Str>,
     ) -> Result<(), TaskError> {
         let asked = log.points().borrow().asked(&self.source);
         if self.marked.is_none() && asked > self.answered {
@@ -45,7 +46,12 @@ impl CatchUpAnswers {
             (self.marked).take_if(|_| source.has_reached_mark() && !source.is_in_transaction());
         if reached.is_some() || since(log, self.published_at) >= ANNOUNCEMENT_AGE {
             (self.answered, self.published_at) = (reached.unwrap_or(self.answered), log.now());
-            let (writer, entries) = catch_up::answer(&self.source, self.run, Some(self.answered));
+            let (writer, entries) = catch_up::answer(
+                &self.source,
+                self.run,
+                Some(self.answered),
+                pattern.cloned(),
+            );
             log.publish_point(&writer, &entries).await?;
         }
         Ok(())

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use mainstem_access::{Operation, Resource};
 use mainstem_convert::json::{DecimalFormat, write_plain};
 use mainstem_jobs::JobLog;
 use mainstem_jobs::limits::{COMMIT_PAUSE, STEP_TIME};
@@ -248,7 +249,13 @@ impl Running<'_> {
             points.announce(log, &topics, is_inside).await?;
             let ends = self.outbox.commit_at(task, log, &step.offsets).await?;
             points.note_commit(log, (&topics, &ends), is_inside).await?;
-            points.answers.answer(log, &mut *self.source).await?;
+            // The pattern holds back the views of all users.
+            let is_own = |it: &&Str| task.rights.allows(Operation::Write, Resource::topic(it));
+            let pattern = self.pattern.as_ref().filter(is_own);
+            points
+                .answers
+                .answer(log, &mut *self.source, pattern)
+                .await?;
         } else {
             self.outbox.commit(task, log, &step.offsets).await?;
         }

@@ -6,9 +6,19 @@ use std::ops::Range;
 use mainstem_client::RecordList;
 
 use super::Member;
-use crate::group::Board;
+use crate::group::{Board, ExpectedState};
 use crate::limits::{IDLE_WAIT, STEP_BYTES};
 use crate::log::{JobLog, LogError, PartitionOffsets, TopicPartition};
+
+/// Whether the views that write a job's tables will compute further rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TableSupply {
+    Continues,
+    /// A replacement stops one of them.
+    Ends,
+    /// It also stops the view that writes a stream. The job can't leave any of those events to its successor, whose input is another topic.
+    EndsWithStream,
+}
 
 /// Records from the cache.
 pub(super) struct Cached {
@@ -63,6 +73,32 @@ impl<L: JobLog> Member<'_, L> {
         };
         self.reading.as_mut().expect("it has joined").paused = paused;
         records
+    }
+
+    /// Fails if this start of the job has ended.
+    pub(crate) fn table_supply(&self) -> Result<TableSupply, LogError> {
+        self.change(|board| {
+            let expected = |topic| {
+                board
+                    .schedule
+                    .expected(topic)
+                    .unwrap_or(ExpectedState::Runs)
+            };
+            if self
+                .job
+                .tables
+                .iter()
+                .all(|it| expected(it) == ExpectedState::Runs)
+            {
+                TableSupply::Continues
+            } else if (self.job.streams.iter())
+                .any(|it| matches!(expected(it), ExpectedState::Ends(_)))
+            {
+                TableSupply::EndsWithStream
+            } else {
+                TableSupply::Ends
+            }
+        })
     }
 
     /// Moves the goal of the turn to those of these ends that are after its cut. Returns their partitions, which are read again from the cut's end.

@@ -19,8 +19,9 @@ impl Node {
 }
 
 impl Schedule {
-    pub(crate) fn has_last_epoch(&self, job: &Str) -> bool {
-        self.nodes.get(job).is_some_and(|it| it.last.is_some())
+    /// What is expected of the view that writes a topic.
+    pub(crate) fn expected(&self, topic: &Str) -> Option<ExpectedState> {
+        self.roster.get(topic).copied()
     }
 
     /// The outputs of the views that end together.

@@ -10,8 +10,10 @@ use std::collections::BTreeMap;
 use mainstem_protocol::Str;
 
 use super::{Accuracy, CommitPointEntry, PointIndex, TopicVersion, notes};
+use crate::log::LogTopic;
 
 const NO_TOPIC: Str = Str::from_static("-");
+const ANSWERS: &str = "(answers) ";
 
 /// A writer's name with its entries, for [`crate::JobLog::publish_point`].
 pub type CatchUpMessage = (Str, [(Str, CommitPointEntry); 1]);
@@ -21,7 +23,7 @@ fn asker(source: &str) -> Str {
 }
 
 fn answerer(source: &str) -> Str {
-    format!("(answers) {source}").into()
+    format!("{ANSWERS}{source}").into()
 }
 
 /// The number is the entry's run, so a request that arrives late hides no newer one.
@@ -34,7 +36,9 @@ pub fn request(source: &str, number: u64) -> CatchUpMessage {
 }
 
 /// A source also sends one at its start, so that views know that it answers. Without a number, it is gone for good.
-pub fn answer(source: &str, run: i64, number: Option<u64>) -> CatchUpMessage {
+///
+/// The [`notes::pattern`] stands for the topics that it may write. An empty table has no commit point that names its source.
+pub fn answer(source: &str, run: i64, number: Option<u64>, pattern: Option<Str>) -> CatchUpMessage {
     let version = number.map(|since| TopicVersion {
         since,
         until: None,
@@ -45,12 +49,26 @@ pub fn answer(source: &str, run: i64, number: Option<u64>) -> CatchUpMessage {
     let entry = CommitPointEntry {
         run,
         version,
-        ..notes::entry(None)
+        ..notes::entry(pattern)
     };
     (answerer(source), [(NO_TOPIC, entry)])
 }
 
 impl PointIndex {
+    /// The writer of a topic, or else the sources that may begin to write it.
+    pub fn sources_of(&self, topic: &LogTopic) -> Vec<Str> {
+        if let Some((writer, _)) = self.writer_of(topic) {
+            return vec![writer.clone()];
+        }
+        let matching = self.tracks_of(&NO_TOPIC).filter_map(|(writer, track)| {
+            let prefix = track.entry.note.as_ref()?.strip_suffix('*')?;
+            writer
+                .strip_prefix(ANSWERS)
+                .filter(|_| topic.name.starts_with(prefix))
+        });
+        matching.map(Str::from).collect()
+    }
+
     /// The number of the last request to a source.
     pub fn asked(&self, source: &str) -> u64 {
         let entry = self.entry(&asker(source), &NO_TOPIC);

@@ -103,6 +103,10 @@ impl Switch {
         for (_, next, _) in views(steps) {
             goals.push(self.ends(&inputs(next, steps, after)).await?);
         }
+        // An outer join needs the views before it to reach its events.
+        for ((_, next, built), goal) in views(steps).zip(&goals).filter(|it| !it.0.1.is_drained) {
+            self.reach((built, next), goal, false).await?;
+        }
         for ((name, next, built), mut goal) in views(steps).zip(goals) {
             if !next.is_drained {
                 let mut own = inputs(next, steps, after);
