@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use mainstem_client::cut::{PartitionRanges, TransactionCut};
+use mainstem_client::cut::{Completion, PartitionRanges, TransactionCut};
 use mainstem_client::{ClientError, Cluster, ClusterOptions, OffsetSpec, SharedConnections};
 use mainstem_jobs::points::{Accuracy, PointIndex, Points, TopicVersion};
 use mainstem_jobs::{LogTopic, PartitionOffsets};
@@ -91,7 +91,7 @@ impl QuerySnapshot {
         roles: &BTreeMap<Str, WriterRole>,
     ) -> Result<Self, ClientError> {
         let (mut max_wait, mut has_lacked) = (SnapshotWait::new(), false);
-        loop {
+        'search: loop {
             let began = Instant::now();
             let topics = find(cluster, roles).await?;
             let (mut points, unreadable) = match synced_points(own).await {
@@ -99,32 +99,34 @@ impl QuerySnapshot {
                 Err(cause) => (watch::channel(PointIndex::default()).1, Some(cause)),
             };
             let mut search = Search::new(roles, topics, &points.borrow());
-            let transactions = TransactionSearch::begin(cluster, &mut search, &points).await?;
-            let found = match unreadable {
-                // Without a view, the topics probably have no points.
-                Some(cause) if search.relates_views() => {
-                    Err(NoSnapshotReason::Unreadable { cause })
+            let mut transactions = TransactionSearch::begin(cluster, &mut search, &points).await?;
+            let (chosen, whole, is_old, doubt) = loop {
+                let found = match unreadable.clone() {
+                    // Without a view, the topics probably have no points.
+                    Some(cause) if search.relates_views() => {
+                        Err(NoSnapshotReason::Unreadable { cause })
+                    }
+                    _ => match max_wait.follow(cluster, &mut search, &mut points).await? {
+                        Some(found) => found,
+                        None => continue 'search,
+                    },
+                };
+                let lacks_partitions = search.lacks_partitions(&points.borrow());
+                // The first further search is due however long the query has waited.
+                let is_again = std::mem::replace(&mut has_lacked, lacks_partitions);
+                if lacks_partitions && (!is_again || max_wait.allows_another_search().await) {
+                    continue 'search;
                 }
-                _ => match max_wait.follow(cluster, &mut search, &mut points).await? {
-                    Some(found) => found,
-                    None => continue,
-                },
+                let (chosen, is_old, doubt) = fall_back(found, &search, &points.borrow());
+                match transactions.complete(&search, (&chosen, &points)).await? {
+                    Completion::Whole(whole) => break (chosen, whole, is_old, doubt),
+                    Completion::Split(least) if !max_wait.is_over() => search.require(&least),
+                    Completion::Split(_) => {
+                        let doubt = Some(NoSnapshotReason::SplitTransaction);
+                        break (chosen, TransactionCut::default(), false, doubt);
+                    }
+                }
             };
-            let lacks_partitions = search.lacks_partitions(&points.borrow());
-            // The first further search is due however long the query has waited.
-            let is_again = std::mem::replace(&mut has_lacked, lacks_partitions);
-            if lacks_partitions && (!is_again || max_wait.allows_another_search().await) {
-                continue;
-            }
-            let (chosen, mut is_old, mut doubt) = fall_back(found, &search, &points.borrow());
-            let whole = transactions.finish(&search, (&chosen, &points)).await?;
-            if whole.is_none() {
-                if max_wait.allows_another_search().await {
-                    continue;
-                }
-                (is_old, doubt) = (false, Some(NoSnapshotReason::SplitTransaction));
-            }
-            let whole = whole.unwrap_or_default();
             let cut = |topic| TopicEnd::new(topic, (&chosen, &whole), (&points, began));
             return Ok(Self {
                 cuts: (search.topics().map(|it| (it.name.clone(), cut(it)))).collect(),

@@ -52,6 +52,15 @@ impl TransactionCut {
     }
 }
 
+/// The result of [`CutFinder::complete`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Completion {
+    /// The cut of all partitions.
+    Whole(TransactionCut),
+    /// Some partitions lack their part of a transaction. The next choice should reach these ends there.
+    Split(Offsets),
+}
+
 /// The topics that have no cut now. Example: a partition takes no records, and so lacks the marker of a committed transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UncutTopics(pub BTreeSet<Str>);
@@ -133,32 +142,43 @@ impl CutFinder {
         Ok(Ok(self.cut(stable)))
     }
 
-    /// Completes cuts that others have chosen for some partitions, after a call of [`Self::find`] with the same `stable`.
-    ///
-    /// `None` if they have only a part of a transaction between them, or lack one of that earlier cut.
+    /// Completes cuts that others have chosen for some partitions, after a call of [`Self::find`] with the same `stable`. They must include that cut.
     pub async fn complete<S: TailSource>(
         &mut self,
         source: &mut S,
         (stable, chosen): (&Offsets, &TransactionCut),
         patience: Duration,
-    ) -> Result<Result<Option<TransactionCut>, UncutTopics>, S::Error> {
+    ) -> Result<Result<Completion, UncutTopics>, S::Error> {
         // These may have records before the tails, which all cuts have.
-        let mut taken = self.included.clone();
+        let required = self.included.clone();
         if let Err(uncut) = self.find(source, stable, patience).await? {
             return Ok(Err(uncut));
         }
-        let mut left_out = BTreeSet::new();
+        let (mut taken, mut left_out) = (required.clone(), Vec::new());
         for (place, tail) in &self.tails {
             for (id, offset) in tail.committed_batches() {
                 match chosen.has(place, offset) {
                     Some(true) => drop(taken.insert(id)),
-                    Some(false) => drop(left_out.insert(id)),
+                    Some(false) => left_out.push((id, place)),
                     None => {}
                 }
             }
         }
-        self.included.retain(|id| !left_out.contains(id));
-        Ok(Ok(taken.is_disjoint(&left_out).then(|| self.cut(stable))))
+        let mut least = Offsets::new();
+        for (id, place) in left_out {
+            self.included.remove(&id);
+            least.extend(
+                taken
+                    .contains(&id)
+                    .then(|| (place.clone(), chosen.ends[place] + 1)),
+            );
+        }
+        let completion = match least.is_empty() {
+            true => Completion::Whole(self.cut(stable)),
+            false => Completion::Split(least),
+        };
+        self.included = required;
+        Ok(Ok(completion))
     }
 
     fn cut(&self, stable: &Offsets) -> TransactionCut {

@@ -182,8 +182,7 @@ pub(crate) async fn plan(
     let topics = tables.as_ref().unwrap_or(declared);
     let context = planner_with(memory::for_view().map_err(failed)?);
     let answers = SharedCallResults::install(&context, &services);
-    let marked = clocked::mark(&context, query);
-    let plan = optimized(&context, &marked, topics, edition).await;
+    let plan = optimized(&context, &clocked::mark(&context, query), topics, edition).await;
     let names = || Vec::from_iter(topics.keys().map(String::as_str));
     let plan = plan.map_err(|error| explain(&error, &names()))?;
     let doubt = plan.warnings.into_iter().next();

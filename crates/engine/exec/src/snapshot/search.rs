@@ -144,6 +144,11 @@ impl<'a> Search<'a> {
     /// Makes the views reach these ends of their inputs, and [`Self::choose`] say where they have stopped there.
     pub(super) fn tie(&mut self, ends: &PartitionOffsets) {
         self.tied = ends.keys().map(|it| it.0.clone()).collect();
+        self.require(ends);
+    }
+
+    /// Rules out the points before these ends.
+    pub(super) fn require(&mut self, ends: &PartitionOffsets) {
         raise(&mut self.floors, ends);
     }
 

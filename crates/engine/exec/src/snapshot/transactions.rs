@@ -1,11 +1,11 @@
 //! Ends a query between the transactions of the topics that have no commit points. See `docs/adr/0088-cuts-between-transactions.md`.
 //!
 //! A group of views chooses the cut of its own inputs. So if one producer writes the inputs of two groups, the query must check that their cuts
-//! agree. Example: `debits` has taken a transfer, and `credits` hasn't yet. The search then begins again.
+//! agree. Example: `debits` has taken a transfer, and `credits` hasn't yet. The search then goes on with the next point of `credits`.
 
 use std::collections::BTreeSet;
 
-use mainstem_client::cut::{ClusterTails, CutFinder, TransactionCut, UncutTopics};
+use mainstem_client::cut::{ClusterTails, Completion, CutFinder, TransactionCut, UncutTopics};
 use mainstem_client::{ClientError, Cluster, ProducerDetail};
 use mainstem_jobs::points::PointIndex;
 use mainstem_jobs::{LogTopic, PartitionOffsets};
@@ -50,13 +50,11 @@ impl<'a> TransactionSearch<'a> {
     }
 
     /// The cut of the topics that have no `chosen` ends, and the records that views have taken beyond those ends.
-    ///
-    /// `None` if the views have only a part of a transaction between them.
-    pub(super) async fn finish(
-        mut self,
+    pub(super) async fn complete(
+        &mut self,
         search: &Search<'_>,
         (chosen, points): (&PartitionOffsets, &watch::Receiver<PointIndex>),
-    ) -> Result<Option<TransactionCut>, ClientError> {
+    ) -> Result<Completion, ClientError> {
         let (free, taken) = {
             let index = points.borrow();
             let plain = search.topics().filter(|it| index.writer_of(it).is_none());
@@ -74,13 +72,17 @@ impl<'a> TransactionSearch<'a> {
                     .complete(tails, (stable, &taken), SNAPSHOT_WAIT)
                     .await?
             }
-            None => finder.find(tails, &free, SNAPSHOT_WAIT).await?.map(Some),
+            None => finder
+                .find(tails, &free, SNAPSHOT_WAIT)
+                .await?
+                .map(Completion::Whole),
         };
-        Ok(cut.map_err(refusal)?.map(|mut cut| {
+        let mut completion = cut.map_err(refusal)?;
+        if let Completion::Whole(cut) = &mut completion {
             cut.beyond.retain(|place, _| !chosen.contains_key(place));
             cut.beyond.extend(taken.beyond);
-            cut
-        }))
+        }
+        Ok(completion)
     }
 }
 

@@ -33,6 +33,10 @@ impl SnapshotWait {
         }
     }
 
+    pub(super) fn is_over(&self) -> bool {
+        self.began.elapsed() >= SNAPSHOT_WAIT
+    }
+
     /// Waits a moment, unless the query has waited for long.
     pub(super) async fn allows_another_search(&self) -> bool {
         let waited = self.began.elapsed();

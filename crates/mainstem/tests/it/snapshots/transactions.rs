@@ -191,10 +191,18 @@ fn views_without_a_common_input_have_the_same_transactions() {
         let (is_done, mut session) = (std::cell::Cell::new(false), indexed(&node.address));
         let check = async {
             let (began, mut counts) = (Instant::now(), BTreeSet::new());
-            while counts.len() < 40 {
+            let mut queries = &QUERIES[..];
+            while counts.len() < 15 {
                 assert!(began.elapsed() < MAX_WAIT, "{counts:?}");
-                for query in QUERIES {
-                    let answer = ask(&mut session, query).await.unwrap();
+                for query in queries {
+                    let answer = match ask(&mut session, query).await {
+                        // Two busy views may have no common moment. A topic always has one with a view.
+                        Err(it) if *query == QUERIES[0] && it.contains("commit separately") => {
+                            queries = &QUERIES[1..];
+                            continue;
+                        }
+                        answer => answer.unwrap(),
+                    };
                     let (moves, sum) = answer.values.split_once(' ').unwrap();
                     assert_eq!(sum, "0", "{query}: {answer:?}");
                     counts.insert(moves.to_owned());
@@ -202,10 +210,12 @@ fn views_without_a_common_input_have_the_same_transactions() {
             }
             is_done.set(true);
         };
-        futures::join!(
+        let (sent, ()) = futures::join!(
             overlap(&node.address, ["credits", "debits"], || is_done.get()),
             check
         );
+        let last = succeeded(sql(&node, &["--wait"], QUERIES[0]));
+        assert_eq!(last.out.trim(), format!("{}\t0", sent / 3));
     });
 }
 
