@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use mainstem_client::cut::{Completion, PartitionRanges, TransactionCut};
+use mainstem_client::cut::{CutAgreement, PartitionRanges, TransactionCut};
 use mainstem_client::{ClientError, Cluster, ClusterOptions, OffsetSpec, SharedConnections};
 use mainstem_jobs::points::{Accuracy, PointIndex, Points, TopicVersion};
 use mainstem_jobs::{LogTopic, PartitionOffsets};
@@ -119,9 +119,9 @@ impl QuerySnapshot {
                 }
                 let (chosen, is_old, doubt) = fall_back(found, &search, &points.borrow());
                 match transactions.complete(&search, (&chosen, &points)).await? {
-                    Completion::Whole(whole) => break (chosen, whole, is_old, doubt),
-                    Completion::Split(least) if !max_wait.is_over() => search.require(&least),
-                    Completion::Split(_) => {
+                    CutAgreement::Whole(whole) => break (chosen, whole, is_old, doubt),
+                    CutAgreement::Split(least) if !max_wait.is_over() => search.require(&least),
+                    CutAgreement::Split(_) => {
                         let doubt = Some(NoSnapshotReason::SplitTransaction);
                         break (chosen, TransactionCut::default(), false, doubt);
                     }

@@ -52,9 +52,9 @@ impl TransactionCut {
     }
 }
 
-/// The result of [`CutFinder::complete`].
+/// Whether the cuts that several readers have chosen have the same transactions. See [`CutFinder::complete`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Completion {
+pub enum CutAgreement {
     /// The cut of all partitions.
     Whole(TransactionCut),
     /// Some partitions lack their part of a transaction. The next choice should reach these ends there.
@@ -148,7 +148,7 @@ impl CutFinder {
         source: &mut S,
         (stable, chosen): (&Offsets, &TransactionCut),
         patience: Duration,
-    ) -> Result<Result<Completion, UncutTopics>, S::Error> {
+    ) -> Result<Result<CutAgreement, UncutTopics>, S::Error> {
         // These may have records before the tails, which all cuts have.
         let required = self.included.clone();
         if let Err(uncut) = self.find(source, stable, patience).await? {
@@ -173,12 +173,12 @@ impl CutFinder {
                     .then(|| (place.clone(), chosen.ends[place] + 1)),
             );
         }
-        let completion = match least.is_empty() {
-            true => Completion::Whole(self.cut(stable)),
-            false => Completion::Split(least),
+        let agreement = match least.is_empty() {
+            true => CutAgreement::Whole(self.cut(stable)),
+            false => CutAgreement::Split(least),
         };
         self.included = required;
-        Ok(Ok(completion))
+        Ok(Ok(agreement))
     }
 
     fn cut(&self, stable: &Offsets) -> TransactionCut {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use mainstem_client::cut::{ClusterTails, Completion, CutFinder, TransactionCut, UncutTopics};
+use mainstem_client::cut::{ClusterTails, CutAgreement, CutFinder, TransactionCut, UncutTopics};
 use mainstem_client::{ClientError, Cluster, ProducerDetail};
 use mainstem_jobs::points::PointIndex;
 use mainstem_jobs::{LogTopic, PartitionOffsets};
@@ -54,7 +54,7 @@ impl<'a> TransactionSearch<'a> {
         &mut self,
         search: &Search<'_>,
         (chosen, points): (&PartitionOffsets, &watch::Receiver<PointIndex>),
-    ) -> Result<Completion, ClientError> {
+    ) -> Result<CutAgreement, ClientError> {
         let (free, taken) = {
             let index = points.borrow();
             let plain = search.topics().filter(|it| index.writer_of(it).is_none());
@@ -75,14 +75,14 @@ impl<'a> TransactionSearch<'a> {
             None => finder
                 .find(tails, &free, SNAPSHOT_WAIT)
                 .await?
-                .map(Completion::Whole),
+                .map(CutAgreement::Whole),
         };
-        let mut completion = cut.map_err(refusal)?;
-        if let Completion::Whole(cut) = &mut completion {
+        let mut agreement = cut.map_err(refusal)?;
+        if let CutAgreement::Whole(cut) = &mut agreement {
             cut.beyond.retain(|place, _| !chosen.contains_key(place));
             cut.beyond.extend(taken.beyond);
         }
-        Ok(completion)
+        Ok(agreement)
     }
 }
 
