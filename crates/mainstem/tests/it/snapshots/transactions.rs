@@ -172,6 +172,7 @@ fn no_reader_sees_a_part_while_producers_always_overlap() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn views_without_a_common_input_have_the_same_transactions() {
     const QUERIES: [&str; 2] = [
         "SELECT c.moves, c.n + d.n FROM credited c, debited d",
@@ -192,7 +193,7 @@ fn views_without_a_common_input_have_the_same_transactions() {
         let check = async {
             let (began, mut counts) = (Instant::now(), BTreeSet::new());
             let mut queries = &QUERIES[..];
-            while counts.len() < 15 {
+            while counts.len() < 40 {
                 assert!(began.elapsed() < MAX_WAIT, "{counts:?}");
                 for query in queries {
                     let answer = match ask(&mut session, query).await {
