@@ -80,6 +80,8 @@ enum NoSnapshotReason {
         "a producer's transactions span the inputs of views that commit separately; one view that joins them has each transaction whole"
     )]
     SplitTransaction,
+    #[error("a commit point has partitions that the cluster's metadata lacks")]
+    UnknownPartitions,
     #[error("the commit points can't be read: {cause}")]
     Unreadable { cause: String },
 }
@@ -100,6 +102,14 @@ impl QuerySnapshot {
             };
             let mut search = Search::new(roles, topics, &points.borrow());
             let mut transactions = TransactionSearch::begin(cluster, &mut search, &points).await?;
+            let refused = |reason| {
+                (
+                    PartitionOffsets::new(),
+                    TransactionCut::default(),
+                    false,
+                    Some(reason),
+                )
+            };
             let (chosen, whole, is_old, doubt) = loop {
                 let found = match unreadable.clone() {
                     // Without a view, the topics probably have no points.
@@ -114,17 +124,17 @@ impl QuerySnapshot {
                 let lacks_partitions = search.lacks_partitions(&points.borrow());
                 // The first further search is due however long the query has waited.
                 let is_again = std::mem::replace(&mut has_lacked, lacks_partitions);
-                if lacks_partitions && (!is_again || max_wait.allows_another_search().await) {
-                    continue 'search;
+                if lacks_partitions {
+                    if !is_again || max_wait.allows_another_search().await {
+                        continue 'search;
+                    }
+                    break refused(NoSnapshotReason::UnknownPartitions);
                 }
                 let (chosen, is_old, doubt) = fall_back(found, &search, &points.borrow());
                 match transactions.complete(&search, (&chosen, &points)).await? {
                     CutAgreement::Whole(whole) => break (chosen, whole, is_old, doubt),
                     CutAgreement::Split(least) if !max_wait.is_over() => search.require(&least),
-                    CutAgreement::Split(_) => {
-                        let doubt = Some(NoSnapshotReason::SplitTransaction);
-                        break (chosen, TransactionCut::default(), false, doubt);
-                    }
+                    CutAgreement::Split(_) => break refused(NoSnapshotReason::SplitTransaction),
                 }
             };
             let cut = |topic| TopicEnd::new(topic, (&chosen, &whole), (&points, began));

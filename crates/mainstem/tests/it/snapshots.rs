@@ -266,6 +266,24 @@ fn a_query_reads_the_added_partition_that_a_view_has_processed() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_query_fails_if_it_never_finds_a_partition_that_a_view_has_processed() {
+    block_on(async || {
+        let mut scene = Scene::new().await;
+        scene.set("x", 1, 1).await;
+        scene.set("v", 1, 1).await;
+        scene.publish("e v - 1 - 1, e x i 1 - 1 1").await;
+        let refusal = ask(&mut scene.scanning, "SELECT count(*) FROM x, v").await;
+        assert!(
+            refusal
+                .as_ref()
+                .is_err_and(|it| it.contains("metadata lacks")),
+            "{refusal:?}"
+        );
+    });
+}
+
+#[test]
 fn an_index_hides_an_epoch_until_it_is_whole() {
     block_on(async || {
         let mut scene = Scene::new().await;
