@@ -226,7 +226,7 @@ impl JobStatus {
 
     /// True once the job has its state and its inputs.
     pub fn has_started(&self) -> bool {
-        self.has_started.load(Ordering::Relaxed)
+        self.has_started.load(Ordering::Acquire)
     }
 
     /// True once the job has ended or failed.
@@ -401,7 +401,7 @@ impl JobStatus {
     }
 
     pub fn note_started(&self) {
-        self.has_started.store(true, Ordering::Relaxed);
+        self.has_started.store(true, Ordering::Release);
     }
 
     /// True until a view has processed the records that were there at its start.

@@ -68,7 +68,7 @@ pub(crate) trait Work<L> {
         state_store: &StateStore,
     ) -> Result<Claimed, JobError>;
 
-    /// Runs steps until the job is finished or stopped.
+    /// Notes the start in the status, and runs steps until the job is finished or stopped.
     async fn run(
         &mut self,
         log: &mut L,
@@ -126,7 +126,6 @@ pub(crate) async fn attempt<L: JobLog, W: Work<L>>(
     else {
         return Ok(());
     };
-    status.note_started();
     let done = work.run(log, &mut session, intake).await;
     if let Err(JobError::Log(LogError::Fenced { .. })) = &done {
         *fenced = Some(session.state_store.progress.worker);

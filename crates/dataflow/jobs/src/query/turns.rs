@@ -94,7 +94,9 @@ impl<B: Body> Query<B> {
         let (status, mut settling) = (session.status, Settling::default());
         session.state_store.state.threads = Threads::of_machine();
         let mut fillers = Fillers::new(log, session, self.body.fillers());
+        // A report between these two would show a view that runs, and has all its rows.
         status.set_filling(!session.inputs.have_caught_up());
+        status.note_started();
         status
             .unless_stopped(log.join(&session.inputs, self.body.needs_order()))
             .await

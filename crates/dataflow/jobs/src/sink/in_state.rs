@@ -90,6 +90,7 @@ impl<L: JobLog, S: JobSink> Work<L> for Start<'_, S> {
         intake: Intake<'_>,
     ) -> Result<(), JobError> {
         let (status, inputs) = (session.status, &session.inputs);
+        status.note_started();
         let resumed = self.sink.resume(inputs.topics(), inputs.positions());
         status.unless_stopped(resumed).await.transpose()?;
         let book = InState {
