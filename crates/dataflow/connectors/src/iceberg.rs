@@ -1,5 +1,6 @@
 //! Apache Iceberg's sink. It routes and converts records; `mainstem-sinks` stores them.
 
+mod by_table;
 mod catalog;
 mod change;
 mod config;
@@ -28,6 +29,7 @@ use mainstem_sinks::{AppendTarget, ColumnNames, Lake, NewTable, SinkError, Upser
 use crate::cdc::warnings::list;
 use crate::columns;
 use crate::failure::{WithRemedy, failure};
+use by_table::SinkByTable;
 use catalog::Catalog;
 pub use catalog::lake_writer;
 use change::{Action, Change};
@@ -87,7 +89,7 @@ pub(crate) const EXTRAS: Extras = Extras {
 
 struct IcebergSink {
     lake: Lake,
-    settings: Settings,
+    settings: Arc<Settings>,
     files: Files,
     upserts: Upserts,
     record_columns: RecordColumns,
@@ -112,31 +114,39 @@ struct IcebergSink {
 }
 
 async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
-    let settings = Settings::read(&context.config)?;
-    let mut lake = settings.catalog.open(&context).await?;
-    lake.name_tables(&settings.routes.named())
-        .map_err(failure)?;
-    Ok(Box::new(IcebergSink {
-        lake,
-        upserts: Upserts::new(settings.keys_max),
-        record_columns: RecordColumns::default(),
-        inputs: Vec::new(),
-        settings,
-        files: context.files,
-        early: None,
-        rows: Vec::new(),
-        origins: Vec::new(),
-        seen: BTreeMap::new(),
-        left_out: None,
-        doubts: columns::TimeWarnings::default(),
-        unused_key: None,
-        captured: BTreeSet::new(),
-        has_unrouted_tombstone: false,
-        dropped: Vec::new(),
-    }))
+    let settings = Arc::new(Settings::read(&context.config)?);
+    Ok(match settings.shared_lake() {
+        Some(table) => Box::new(IcebergSink::open(&context, settings.clone(), table).await?),
+        None => Box::new(SinkByTable::new(context, settings)),
+    })
 }
 
 impl IcebergSink {
+    /// See [`Catalog::open`] for `table`.
+    async fn open(context: &Context, settings: Arc<Settings>, table: &str) -> Result<Self, Error> {
+        let mut lake = settings.catalog.open(context, table).await?;
+        lake.name_tables(&settings.routes.named())
+            .map_err(failure)?;
+        Ok(Self {
+            lake,
+            upserts: Upserts::new(settings.keys_max),
+            record_columns: RecordColumns::default(),
+            inputs: Vec::new(),
+            settings,
+            files: context.files.clone(),
+            early: None,
+            rows: Vec::new(),
+            origins: Vec::new(),
+            seen: BTreeMap::new(),
+            left_out: None,
+            doubts: columns::TimeWarnings::default(),
+            unused_key: None,
+            captured: BTreeSet::new(),
+            has_unrouted_tombstone: false,
+            dropped: Vec::new(),
+        })
+    }
+
     /// Stores all rows, or returns the indexes of those that are refused.
     async fn store(
         &mut self,

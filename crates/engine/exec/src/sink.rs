@@ -3,6 +3,7 @@
 mod connected;
 mod direct;
 mod ends;
+mod lake_catalog;
 mod lake_form;
 mod last_records;
 mod options;
@@ -34,6 +35,7 @@ use mainstem_sinks::{
 
 use self::connected::{Connected, Connection};
 use self::direct::Direct;
+pub use self::lake_catalog::LakeCatalog;
 use self::plan::{Plan, System};
 use self::records::Records;
 use self::server::Server;
@@ -207,6 +209,7 @@ impl SinkJob {
             Target::Sqlite { path, .. } => Some(path.clone()),
             Target::Iceberg(options) => Some(options.warehouse.clone()),
             Target::Other(plan) if plan.system == System::File => Some(PathBuf::from(&plan.table)),
+            Target::Other(plan) if plan.catalog_folder.is_some() => plan.catalog_folder.clone(),
             Target::Server { .. } | Target::Other(_) => {
                 self.secrets().into_iter().find_map(|secret| match secret {
                     Reference::File(path) => Some(path),

@@ -7,7 +7,7 @@ use reqwest::header::{HeaderMap, HeaderName};
 
 use super::limits::REQUEST_TIMEOUT;
 use super::rest::Rest;
-use super::routes;
+use super::routes::{self, Routes};
 use crate::failure::failure;
 use crate::http;
 
@@ -58,8 +58,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
 pub(super) enum Catalog {
     Sqlite(SqliteOptions),
     Rest(Box<RestOptions>),
-    /// The table, and the properties.
-    Glue(String, Properties),
+    Glue(Properties),
 }
 
 pub(super) struct SqliteOptions {
@@ -80,7 +79,6 @@ pub(super) struct RestOptions {
     pub(super) is_signed: bool,
     /// The options `iceberg.catalog.*` without that prefix, as a catalog names them.
     pub(super) properties: Properties,
-    pub(super) table: String,
 }
 
 impl Catalog {
@@ -115,7 +113,7 @@ impl Catalog {
         let table = only_table(config, "Glue commits one table at a time")?;
         let is_legal =
             |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || "._".contains(it);
-        if table.split('.').count() != 2 || !table.chars().all(is_legal) {
+        if table.is_some_and(|it| it.split('.').count() != 2 || !it.chars().all(is_legal)) {
             return Err(InvalidOption::new(
                 routes::TABLES,
                 "in Glue, a table is DATABASE.TABLE, with small letters, digits and _",
@@ -135,7 +133,7 @@ impl Catalog {
             .get(ENDPOINT)
             .map(|url| http::base_url(ENDPOINT, url))
             .transpose()?;
-        Ok(Self::Glue(table.to_owned(), properties(config)))
+        Ok(Self::Glue(properties(config)))
     }
 
     /// The local folder of the tables, or of their catalog.
@@ -146,19 +144,34 @@ impl Catalog {
         }
     }
 
-    pub(super) async fn open(&self, context: &Context) -> Result<Lake, Error> {
+    /// True if a commit can change only one table.
+    pub(super) fn is_remote(&self) -> bool {
+        !matches!(self, Self::Sqlite(_))
+    }
+
+    /// What the catalog calls a table. Glue has no nested namespaces, so `shop.sales.orders` is `shop.sales__orders` there.
+    pub(super) fn stored_name(&self, table: &str) -> String {
+        match (self, table.split_once('.')) {
+            (Self::Glue(_), Some((database, rest))) => {
+                format!("{database}.{}", rest.replace('.', "__"))
+            }
+            _ => table.to_owned(),
+        }
+    }
+
+    /// The lake of a remote catalog has only `table`.
+    pub(super) async fn open(&self, context: &Context, table: &str) -> Result<Lake, Error> {
+        let (table, connector) = (self.stored_name(table), &context.connector);
         let lake = match self {
-            Self::Sqlite(options) => {
-                Lake::open(&options.permit(&context.files)?, &context.connector).await
-            }
+            Self::Sqlite(options) => Lake::open(&options.permit(&context.files)?, connector).await,
             Self::Rest(options) => {
-                let rest = Rest::open(http::client(REQUEST_TIMEOUT)?, *options.clone()).await;
-                let rest = rest.map_err(|cause| failure(cause.into()))?;
-                Lake::remote(Box::new(rest), &options.table, &context.connector)
+                let rest = Rest::open(http::client(REQUEST_TIMEOUT)?, *options.clone(), &table);
+                let rest = rest.await.map_err(|cause| failure(cause.into()))?;
+                Lake::remote(Box::new(rest), &table, connector)
             }
-            Self::Glue(table, properties) => {
+            Self::Glue(properties) => {
                 let glue = Glue::new(properties.clone()).map_err(|cause| failure(cause.into()))?;
-                Lake::remote(Box::new(glue), table, &context.connector)
+                Lake::remote(Box::new(glue), &table, connector)
             }
         };
         lake.map_err(failure)
@@ -169,7 +182,7 @@ impl RestOptions {
     fn read(config: &Config) -> Result<Self, InvalidOption> {
         check_store(config)?;
         // The API has a request for several tables, but Apache's own server applies it table by table.
-        let table = only_table(
+        only_table(
             config,
             "not every REST catalog commits several tables atomically",
         )?;
@@ -192,7 +205,6 @@ impl RestOptions {
             is_signed: config.text(AUTH) == "sigv4"
                 || config.boolean("iceberg.catalog.rest.sigv4-enabled"),
             properties: properties(config),
-            table: table.to_owned(),
         })
     }
 }
@@ -277,9 +289,11 @@ pub fn lake_writer(connector: &str, config: &Config, files: &Files) -> Option<La
     })
 }
 
-fn only_table<'a>(config: &'a Config, why: &str) -> Result<&'a str, InvalidOption> {
+/// `None` if each topic has its own table, which can then hold that topic's positions.
+fn only_table<'a>(config: &'a Config, why: &str) -> Result<Option<&'a str>, InvalidOption> {
     match config.list(routes::TABLES)[..] {
-        [table] => Ok(table),
+        [table] => Ok(Some(table)),
+        [] if Routes::read(config)?.is_by_topic() => Ok(None),
         _ => Err(InvalidOption::new(
             routes::TABLES,
             format!("name one table, and use a connector for each: {why}"),

@@ -427,6 +427,12 @@ impl Settings {
         }
     }
 
+    /// The table to open the one lake of a task with. `None` if each table needs a lake of its own.
+    pub(super) fn shared_lake(&self) -> Option<&str> {
+        let named = self.routes.named().first().copied();
+        named.or((!self.catalog.is_remote()).then_some(""))
+    }
+
     /// Empty if the options name none.
     pub(super) fn id_columns(&self, table: &str) -> &[String] {
         self.ids.get(table).unwrap_or(&self.default_ids)

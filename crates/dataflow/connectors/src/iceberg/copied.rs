@@ -20,7 +20,9 @@ use crate::columns::{self, Patch, Placeholder, Typed, Types};
 use crate::failure::failure;
 
 struct Tables {
-    lake: Lake,
+    context: Context,
+    /// By their table. See [`Settings::shared_lake`].
+    lakes: BTreeMap<String, Lake>,
     settings: Settings,
     record_columns: RecordColumns,
     /// `None` for a table that doesn't exist.
@@ -43,8 +45,16 @@ type Row<'a> = (usize, &'a Change, &'a Datum);
 
 pub(super) async fn open(context: Context) -> Result<Box<dyn Copied>, Error> {
     let settings = Settings::read(&context.config)?;
+    let mut lakes = BTreeMap::new();
+    if let Some(table) = settings.shared_lake() {
+        lakes.insert(
+            table.to_owned(),
+            settings.catalog.open(&context, table).await?,
+        );
+    }
     Ok(Box::new(Tables {
-        lake: settings.catalog.open(&context).await?,
+        context,
+        lakes,
         settings,
         record_columns: RecordColumns::default(),
         tables: BTreeMap::new(),
@@ -54,12 +64,24 @@ pub(super) async fn open(context: Context) -> Result<Box<dyn Copied>, Error> {
 }
 
 impl Tables {
+    async fn open_lake(&mut self, table: &str) -> Result<(), Error> {
+        if self.settings.shared_lake().is_none() {
+            let lake = self.settings.catalog.open(&self.context, table).await?;
+            self.lakes.insert(table.to_owned(), lake);
+        }
+        Ok(())
+    }
+
+    fn lake(&self, table: &str) -> &Lake {
+        &self.lakes[self.settings.shared_lake().unwrap_or(table)]
+    }
+
     async fn load(
         &self,
         name: &str,
         changes: &[(usize, &Change)],
     ) -> Result<Option<Table>, SinkError> {
-        let Some(target) = self.lake.load(name).await? else {
+        let Some(target) = self.lake(name).load(name).await? else {
             return Ok(None);
         };
         let implied = changes.iter().find_map(|(_, change)| change.key_columns());
@@ -98,7 +120,7 @@ impl Tables {
             };
             self.scanned.insert(table.clone());
             // The snapshot must be newer than the sink's positions.
-            match self.lake.load(&table).await? {
+            match self.lake(&table).load(&table).await? {
                 Some(target) => self.scan = Some((table, target.batches().await?)),
                 None => return Err(SinkError::Dropped { table }),
             }
@@ -208,6 +230,7 @@ impl Copied for Tables {
                 let routed =
                     Vec::from_iter(indexes.into_iter().map(|at| (owners[at], &changes[at])));
                 if !self.tables.contains_key(&name) {
+                    self.open_lake(&name).await?;
                     let table = self.load(&name, &routed).await.map_err(failure)?;
                     self.tables.insert(name.clone(), table);
                 }

@@ -18,3 +18,5 @@ pub(super) const COLUMNS_MAX: usize = 10_000;
 pub(super) const CELLS_MAX: usize = 8_000_000;
 /// One request to a REST catalog, or one download.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// The tables of a remote catalog that a task claims at a time.
+pub(super) const CLAIMS_AT_ONCE: usize = 8;

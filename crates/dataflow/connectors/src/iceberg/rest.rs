@@ -23,6 +23,8 @@ use crate::http::{self, HttpError, Response};
 pub(super) struct Rest {
     http: Client,
     options: RestOptions,
+    /// The table whose credentials it renews.
+    table: String,
     token: Arc<Mutex<Option<String>>>,
     signer: Option<Signer>,
     objects: Objects,
@@ -58,7 +60,7 @@ struct StorageCredential {
 
 impl Rest {
     /// Logs in, and merges the server's configuration with ours.
-    pub(super) async fn open(http: Client, options: RestOptions) -> Result<Self> {
+    pub(super) async fn open(http: Client, options: RestOptions, table: &str) -> Result<Self> {
         let token = Mutex::new(options.properties.get("token").cloned());
         let objects = Objects::new(Files::Below(Vec::new()), options.properties.clone());
         let signer = options
@@ -68,6 +70,7 @@ impl Rest {
             signer: signer.transpose()?,
             http,
             options,
+            table: table.to_owned(),
             token: Arc::new(token),
             vendor: None,
             objects,
@@ -272,7 +275,7 @@ impl RemoteCatalog for Rest {
 #[async_trait]
 impl CredentialVendor for Rest {
     async fn vend(&self) -> Result<()> {
-        let name = TableIdent::from_strs(self.options.table.split('.'))?;
+        let name = TableIdent::from_strs(self.table.split('.'))?;
         self.load(&name).await.map(drop)
     }
 }

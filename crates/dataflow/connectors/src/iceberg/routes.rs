@@ -147,7 +147,7 @@ fn routes(rows: &[Change]) -> impl Iterator<Item = (usize, &str)> {
 }
 
 /// A name becomes a path in the warehouse, and must not lead out of it.
-fn check_name(name: &str) -> Result<(), BadRecord> {
+pub(super) fn check_name(name: &str) -> Result<(), BadRecord> {
     let is_letter = |letter: char| letter.is_alphanumeric() || "_-".contains(letter);
     let is_word = |word: &str| !word.is_empty() && word.chars().all(is_letter);
     if name.len() <= NAME_BYTES_MAX && name.contains('.') && name.split('.').all(is_word) {

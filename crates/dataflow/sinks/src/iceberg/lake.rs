@@ -86,7 +86,7 @@ impl Lake {
         Ok(Self::new(Home::Local(Box::new(local))))
     }
 
-    /// A lake of one table, which also holds the positions. The other methods must get the same name.
+    /// A lake of one table, which also holds the positions. The other methods mean that table, whatever name they get.
     pub fn remote(
         catalog: Box<dyn RemoteCatalog>,
         name: &str,
@@ -166,7 +166,13 @@ impl Lake {
         name: &'a str,
         table: NewTable<'a>,
     ) -> BoxFuture<'a, Result<AppendTarget, SinkError>> {
-        Box::pin(async move { self.create_at(parse(name)?, table).await })
+        Box::pin(async move {
+            let name = match &self.home {
+                Home::Local(_) => parse(name)?,
+                Home::Remote(remote) => remote.name.clone(),
+            };
+            self.create_at(name, table).await
+        })
     }
 
     pub(crate) async fn create_at(

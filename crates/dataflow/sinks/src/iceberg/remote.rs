@@ -47,7 +47,7 @@ pub trait RemoteCatalog: Debug + Send + Sync {
 #[derive(Debug)]
 pub(super) struct Remote {
     pub(super) catalog: Box<dyn RemoteCatalog>,
-    name: TableIdent,
+    pub(super) name: TableIdent,
     connector: String,
     /// A table that is dropped and created again has another one.
     uuid: Option<Uuid>,

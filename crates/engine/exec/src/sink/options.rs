@@ -44,8 +44,9 @@ pub(super) enum Connector {
 
 impl Connector {
     fn take(options: &mut WithOptions) -> Result<Self, SqlError> {
+        let has_bucket = (options.clone().take("warehouse")).is_some_and(|it| it.0.contains("://"));
         Ok(match options.require_choice("connector", &CONNECTORS)? {
-            Self::Iceberg if options.has("url") || options.has("catalog") => {
+            Self::Iceberg if has_bucket || options.has("url") || options.has("catalog") => {
                 Self::Other(System::Rest)
             }
             connector => connector,
@@ -91,11 +92,6 @@ impl Connector {
 
 /// Finds the table `NAME` or `NAMESPACE.NAME` in a lake.
 fn lake_table(directory: &Path, warehouse: &str, table: &str) -> Result<IcebergOptions, String> {
-    if warehouse.contains("://") {
-        return Err(format!(
-            "{warehouse} isn't a directory; a lake in a bucket needs a catalog: url = 'http://...', or catalog = 'glue'"
-        ));
-    }
     let (namespace, table) = table.split_once('.').unwrap_or(("default", table));
     for name in [namespace, table] {
         if name.is_empty() || name.starts_with('.') || name.contains(['/', '\\']) {

@@ -15,6 +15,7 @@ use mainstem_stdx::HIDDEN;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::WithOptions;
 
+use super::LakeCatalog;
 use super::records::{DELETED, Form};
 use crate::limits::{LAKE_INTERVAL_MS, SINK_ROWS_MAX};
 use crate::secret::{Reference, SecretUrl, check_secret, is_password};
@@ -67,7 +68,7 @@ pub(super) enum System {
     Redis,
     Search,
     S3,
-    /// Iceberg with a REST catalog, or with Glue.
+    /// Iceberg in a bucket, or with a REST catalog.
     Rest,
     ClickHouse,
     File,
@@ -110,6 +111,8 @@ pub(super) struct Plan {
     place: Vec<String>,
     /// The prefix of keys, the index, the directory, the table or the file.
     pub(super) table: String,
+    /// Of a lake whose catalog is a file.
+    pub(super) catalog_folder: Option<PathBuf>,
     pub(super) form: Form,
     pub(super) is_history: bool,
     /// The default time between commits.
@@ -130,6 +133,7 @@ impl Plan {
             system,
             place: Vec::new(),
             table,
+            catalog_folder: None,
             form: Form::Text,
             is_history: system.is_history() && lake.mode == LakeMode::Append,
             interval_ms: 0,
@@ -144,7 +148,7 @@ impl Plan {
             System::Redis => plan.redis(from, options)?,
             System::Search => plan.search(from, options)?,
             System::S3 => plan.s3(options)?,
-            System::Rest => plan.rest(lake, options)?,
+            System::Rest => plan.rest(lake, LakeCatalog::take(options, directory)?)?,
             System::ClickHouse => plan.clickhouse(from, options)?,
             System::File => plan.file(options, directory)?,
             System::Mqtt => plan.mqtt(from, options)?,
@@ -232,7 +236,7 @@ impl Plan {
         ])
     }
 
-    fn rest(&mut self, lake: &LakeForm, options: &mut WithOptions) -> Result<Defaults, SqlError> {
+    fn rest(&mut self, lake: &LakeForm, catalog: LakeCatalog) -> Result<Defaults, SqlError> {
         for (name, value) in super::lake_form::for_connector(lake) {
             self.set(&[(name, &value)]);
         }
@@ -240,23 +244,21 @@ impl Plan {
             self.table.insert_str(0, "default.");
         }
         (self.form, self.interval_ms) = (Form::Columns, LAKE_INTERVAL_MS);
-        let catalog = options.choose("catalog", &[("rest", "rest"), ("glue", "glue")])?;
-        let catalog = catalog.unwrap_or("rest");
-        if catalog == "rest" {
-            self.set_url(
-                "iceberg.catalog.uri",
-                &options.require("url", "http://host:8181")?,
-            )?;
-        } else if let Some((url, _)) = options.take("url") {
-            self.set_url("iceberg.catalog.glue.endpoint", &url)?;
+        // Only a worker that may use the file can run the sink, so no URL may name one.
+        let local_type = catalog.file.as_ref().map_or("rest", |_| "jdbc");
+        self.catalog_folder = (catalog.file).and_then(|it| it.parent().map(Path::to_owned));
+        match (catalog.address, &self.catalog_folder) {
+            (Some((option, url)), None) => self.set_url(option, &url)?,
+            (Some((option, file)), Some(_)) => self.set(&[(option, &file)]),
+            (None, _) => {}
         }
-        if let Some((warehouse, _)) = options.take("warehouse") {
+        if let Some(warehouse) = catalog.warehouse {
             self.set(&[("iceberg.catalog.warehouse", &warehouse)]);
             self.place.push(warehouse);
         }
         self.set(&[
             ("iceberg.tables", &self.table.clone()),
-            ("iceberg.catalog.type", catalog),
+            ("iceberg.catalog.type", catalog.kind.unwrap_or(local_type)),
             ("iceberg.tables.route-field", ""),
             ("iceberg.tables.dynamic-enabled", "false"),
             ("iceberg.tables.auto-create-enabled", "true"),

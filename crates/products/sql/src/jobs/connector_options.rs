@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use mainstem_dialect::computed::parse;
+use mainstem_exec::sink::LakeCatalog;
 use mainstem_plugin::{DATABASE_URL, Properties, UrlError, url_options};
 use mainstem_security::providers::placeholders;
 use mainstem_syntax::error::SqlError;
@@ -165,21 +166,22 @@ fn sink(
     add(own, &SINK);
     let topics = format!(r"{source}\.(.*)");
     add(own, &[("topics.regex", &topics), ("transforms", "table")]);
-    let local = |path: String| directory.join(path).display().to_string();
     if system == System::Iceberg {
-        let warehouse = options.require("warehouse", "lake")?;
-        let catalog = options.take("url").map(|it| it.0);
-        let is_local = catalog.is_none() && !warehouse.contains("://");
-        let warehouse = if is_local {
-            local(warehouse)
-        } else {
-            warehouse
-        };
+        let catalog = LakeCatalog::take(options, directory)?;
+        let places = [
+            (catalog.kind).map(|it| ("iceberg.catalog.type", it.to_owned())),
+            (catalog.warehouse).map(|it| ("iceberg.catalog.warehouse", it)),
+            catalog.address,
+        ];
+        own.extend(
+            places
+                .into_iter()
+                .flatten()
+                .map(|(name, value)| (name.to_owned(), value)),
+        );
         let interval = options.number("commit.interval.ms")?.unwrap_or(10_000);
-        own.extend(catalog.map(|it| ("iceberg.catalog.uri".to_owned(), it)));
         let lake = [
             ("connector.class", "iceberg-sink"),
-            ("iceberg.catalog.warehouse", &warehouse),
             ("iceberg.control.commit.interval-ms", &interval.to_string()),
             ("iceberg.tables.dynamic-enabled", "true"),
             ("iceberg.tables.route-field", "_topic"),
@@ -215,7 +217,8 @@ fn sink(
     if system != System::Sqlite {
         return add_url(own, options, system);
     }
-    let url = format!("jdbc:sqlite:{}", local(options.require("path", "copy.db")?));
+    let path = directory.join(options.require("path", "copy.db")?);
+    let url = format!("jdbc:sqlite:{}", path.display());
     add(own, &[("connection.url", &url)]);
     Ok(())
 }
