@@ -177,6 +177,17 @@ def test_a_row_takes_at_most_200_bytes_of_log(postgres, node):
     assert 0 < sum(map(float, re.findall(r'^mainstem_log_bytes\{topic="shop.orders".* (\S+)$', metrics, re.MULTILINE))) <= 200 * rows
 
 
+def test_the_api_refuses_what_a_statement_would_undo(postgres, node):
+    migrate(postgres, "; ".join(TABLES))
+    node.sql(f"{source(postgres)}; CREATE SINK copy FROM shop WITH (connector = 'sqlite', path = '{DIR / 'owned.db'}')")
+    for name, change, drop in [("shop", "CREATE OR REPLACE SOURCE shop", "DROP SOURCE shop"), ("copy", "CREATE SINK copy", "DROP SINK copy")]:
+        config, option = node.call("GET", f"/connectors/{name}/config"), {"errors.log.enable": "true"}
+        for method, path, body, statement in [("PUT", "/config", config | option, change), ("PATCH", "/config", option, change), ("DELETE", "", None, drop)]:
+            response = requests.request(method, f"{node.url}/connectors/{name}{path}", json=body, timeout=120)
+            assert (response.status_code, statement in response.json()["message"]) == (400, True), response.text
+        assert node.call("GET", f"/connectors/{name}/config") == config
+
+
 def test_a_lake_gets_every_table(postgres, node, eventually):
     migrate(postgres, "; ".join(TABLES))
     node.sql(f"{source(postgres)}; CREATE SINK lake FROM shop WITH (connector = 'iceberg', warehouse = '{DIR / 'shop-lake'}', commit.interval.ms = 100)")

@@ -45,7 +45,7 @@ impl Databases {
     async fn follow(&self, connect: &Connect) -> Result<Infallible, Lost> {
         let mut watch = ConnectorWatch::open(self.cluster.clone()).await?;
         let mut stored = None;
-        // For each connector: the bad records of its task, and the unresolved DLQ recordsed then.
+        // For each connector: the bad records of its task, and the unresolved DLQ records at that time.
         let mut letters = BTreeMap::<String, (u64, u64)>::default();
         loop {
             let (offset, declared) = watch.declared().await?;
@@ -55,7 +55,7 @@ impl Databases {
                 offset,
                 connectors: connectors.collect(),
             };
-            // Somebody may delete a connector through the API, or free a name.
+            // Somebody may free a name.
             let is_due = |(old, _, at): &(BTreeMap<_, _>, Vec<_>, tokio::time::Instant)| {
                 *old != kept.connectors || (!old.is_empty() && at.elapsed() > TABLES_CHECK)
             };

@@ -33,6 +33,10 @@ pub(crate) enum RequestError {
     NoLevel(String),
     #[error("Connector {0} already exists")]
     Exists(String),
+    #[error(
+        "Connector {name} belongs to a SQL statement, which would undo this change. Use SQL instead: {statements}"
+    )]
+    DeclaredInSql { name: String, statements: String },
     #[error("Connector configuration is invalid and contains the following {} error(s):\n{}\nYou can also find the above list of errors at the endpoint `/connector-plugins/{{connectorType}}/config/validate`", .0.len(), lines(.0))]
     Invalid(Vec<InvalidOption>),
     #[error(
@@ -119,6 +123,7 @@ impl RequestError {
                 StatusCode::TOO_MANY_REQUESTS
             }
             Self::Invalid(_)
+            | Self::DeclaredInSql { .. }
             | Self::OtherName { .. }
             | Self::OtherClass { .. }
             | Self::Body(_)

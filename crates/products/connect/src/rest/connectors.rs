@@ -17,6 +17,7 @@ use super::{Call, Reply, existing, find, find_or, kind, offsets, plan, status};
 use crate::captures::Capture;
 use crate::error::RequestError;
 use crate::plan::classes;
+use crate::plan::options::SQL_AT;
 use crate::task::alter::Alteration;
 use crate::topics::configs::{self, Configs, Definition, Target};
 use crate::update::Update;
@@ -135,6 +136,9 @@ pub(super) async fn put(
             if old.is_some_and(|old| !call.sees(&topics, &name, old)) {
                 return Err(RequestError::Exists(name.clone()));
             }
+            if let Some(old) = old {
+                check_undeclared(&call, &name, old, Edit::Change)?;
+            }
             before = old.map(|old| old.properties.clone());
             update.entries(&call.service, configs)
         })
@@ -151,6 +155,7 @@ pub(super) async fn put(
 
 pub(super) async fn patch(call: Call, Path(name): Path<String>, Json(given): Json<Given>) -> Reply {
     let (topics, before) = find(&call, &name).await?;
+    check_undeclared(&call, &name, &before, Edit::Change)?;
     let mut after = None;
     topics
         .change(|configs| {
@@ -172,6 +177,7 @@ pub(super) async fn patch(call: Call, Path(name): Path<String>, Json(given): Jso
 /// Tools expect status 204, so only a caller that adds `?expand=warning` learns what is left in the other system.
 pub(super) async fn delete(call: Call, Path(name): Path<String>, query: Query) -> Reply<Response> {
     let (topics, before) = find(&call, &name).await?;
+    check_undeclared(&call, &name, &before, Edit::Delete)?;
     let class = before.properties.get("connector.class");
     let class = class.and_then(|it| classes::connector(call.service.environment.connectors, it));
     let mut warning = None;
@@ -248,6 +254,27 @@ async fn set_target(call: &Call, name: &str, target: Target) -> Reply<()> {
     };
     call.audit(what, name);
     Ok(())
+}
+
+#[derive(Clone, Copy)]
+enum Edit {
+    Change,
+    Delete,
+}
+
+/// Fails for a connector that the nodes keep as a SQL statement declares it.
+fn check_undeclared(call: &Call, name: &str, stored: &Definition, edit: Edit) -> Reply<()> {
+    if !stored.properties.contains_key(SQL_AT) {
+        return Ok(());
+    }
+    let statements = match (kind(&call.service, &stored.properties), edit) {
+        ("source", Edit::Change) => format!("CREATE OR REPLACE SOURCE {name} WITH (...)"),
+        ("source", Edit::Delete) => format!("DROP SOURCE {name}"),
+        (_, Edit::Change) => format!("DROP SINK {name}, and then CREATE SINK {name}"),
+        (_, Edit::Delete) => format!("DROP SINK {name}"),
+    };
+    let name = name.to_owned();
+    Err(RequestError::DeclaredInSql { name, statements })
 }
 
 fn checked(call: &Call, name: &str, properties: Properties) -> Reply<Update> {
