@@ -263,6 +263,40 @@ def restart() -> None:
             print(f"a restart after {commits:,} commits: {it.cpu():.2f} CPU-seconds")
 
 
+def time_replacement(cluster: Cluster, name: str, inputs: list[str]) -> float:
+    """Replaces a view of one row, while five events a second arrive. `inputs` has the view that each dependent reads."""
+    views = {name: f"SELECT k, count(*) AS n FROM {name}_in GROUP BY k"} | {f"{name}{at}": f"SELECT k, n + 1 AS n FROM {read}" for at, read in enumerate(inputs)}
+    cluster.produce(f"{name}_in", [(None, '{"k":1}')])
+    statements = [f"CREATE SOURCE {name}_in (k INT)", *(f"CREATE MATERIALIZED VIEW {view} AS {query}" for view, query in views.items())]
+    cluster.run("sql", "--wait", input=";".join([*statements, f"SELECT * FROM {list(views)[-1]} LIMIT 0"]))
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, "linger.ms": 0, "log_level": 0})
+
+    def replace() -> float:
+        began = time.monotonic()
+        cluster.run("sql", "-e", f"CREATE OR REPLACE FORCE MATERIALIZED VIEW {name} AS SELECT k, count(*) AS n, max(k) AS m FROM {name}_in GROUP BY k")
+        return time.monotonic() - began
+
+    with ThreadPoolExecutor() as pool:
+        replaced = None
+        for at in paced(5, 300):
+            producer.produce(f"{name}_in", b'{"k":1}')
+            # After a few seconds of load, views commit their offsets at their slowest.
+            replaced = pool.submit(replace) if at == 25 else replaced
+            if replaced and replaced.done():
+                break
+    assert replaced
+    return replaced.result()
+
+
+def replacement() -> None:
+    shapes = {"alone": [], "star": ["star"] * 15, "chain": ["chain", *(f"chain{at}" for at in range(14))]}
+    for nodes in (1, 3):
+        for name, inputs in shapes.items():
+            cluster = Cluster(nodes=nodes)
+            print(f"a replacement with {len(inputs)} dependents ({name}), nodes: {nodes}: {time_replacement(cluster, name, inputs):.1f} s")
+            cluster.close()
+
+
 def age_in(postgres: Postgres, database: str, table: str, first: int) -> float:
     """The median time from a commit to the notification of its copy, which PostgreSQL sends when that is committed."""
     notify = "CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_notify(''ids'', NEW.id::text); RETURN NULL; END'"
@@ -298,4 +332,4 @@ def database() -> None:
     print(f"from a commit through 3 views to a sink's row: {ours * 1000:.1f} ms; logical replication: {theirs * 1000:.2f} ms; ratio {ours / theirs:.0f}")
 
 
-run_chosen(lone, transactions, steady, interval, backlog, replicated, bare, many, heavy, restart, database)
+run_chosen(lone, transactions, steady, interval, backlog, replicated, bare, many, heavy, restart, replacement, database)

@@ -98,6 +98,8 @@ pub const OFFSETS_PAUSE: Duration = Duration::from_millis(100);
 pub const OFFSETS_INTERVAL_EACH: Duration = Duration::from_millis(50);
 pub const OFFSETS_INTERVAL: (Duration, Duration) =
     (Duration::from_secs(1), Duration::from_secs(10));
+/// A view that somebody watches commits them so many times as often.
+pub const WATCHED_OFFSETS_FACTOR: u32 = 16;
 /// After a rest, so many commits needn't wait for that interval.
 pub const OFFSETS_BURST: i64 = 3;
 /// A view waits this long after a commit before it commits its offsets, so that they include the markers of that commit.

@@ -63,6 +63,7 @@ pub struct JobStatus {
     share: OnceLock<MemoryShare>,
     has_started: AtomicBool,
     is_filling: AtomicBool,
+    is_watched: AtomicBool,
     dead_letters: Mutex<BTreeMap<String, u64>>,
     input_ids: Mutex<BTreeMap<String, String>>,
     event_time: Mutex<Option<EventTime>>,
@@ -93,6 +94,7 @@ impl Default for JobStatus {
             share: OnceLock::new(),
             has_started: AtomicBool::new(false),
             is_filling: AtomicBool::new(false),
+            is_watched: AtomicBool::new(false),
             dead_letters: Mutex::default(),
             input_ids: Mutex::default(),
             event_time: Mutex::default(),
@@ -407,6 +409,15 @@ impl JobStatus {
     /// True until a view has processed the records that were there at its start.
     pub fn is_filling(&self) -> bool {
         self.is_filling.load(Ordering::Relaxed)
+    }
+
+    /// Says that somebody keeps waiting for the offsets of a view's consumer group. The view then commits them more often.
+    pub fn set_watched(&self, is_watched: bool) {
+        self.is_watched.store(is_watched, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_watched(&self) -> bool {
+        self.is_watched.load(Ordering::Relaxed)
     }
 
     pub(crate) fn set_filling(&self, is_filling: bool) {

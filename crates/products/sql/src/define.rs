@@ -90,6 +90,7 @@ impl Draft<'_> {
             is_on_flink,
             stores_sources: view.stores_sources,
             is_switched: false,
+            completed_at_ms: None,
             has_retention: view.retention.is_some(),
             commit_group: view.commit_group.clone(),
         };

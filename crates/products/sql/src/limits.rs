@@ -73,8 +73,11 @@ pub const FLINK_WAIT: Duration = Duration::from_secs(60);
 pub const FLINK_FIRST_CONTACT: Duration = Duration::from_secs(2);
 /// How long a statement waits for a replacement that keeps retrying. The replacement itself goes on.
 pub const BLOCKER_TIME_MAX: Duration = Duration::from_secs(60);
-/// A new version has caught up once it has processed the records of a moment within this time.
+/// New versions have caught up once they have processed the records of a moment within this time. Each view of a chain adds the second time.
 pub const CATCH_UP_TIME: Duration = Duration::from_secs(10);
+pub const CATCH_UP_TIME_EACH: Duration = Duration::from_secs(2);
+/// The views that a switch works on at a time. Each may need the memory of a handover.
+pub(crate) const SWITCHED_AT_ONCE: usize = 4;
 /// How long the old version may stand still while the new one reads the last records. Then it runs again, and they try later.
 pub const DRAIN_TIME_MAX: Duration = Duration::from_secs(30);
 /// The dead letters of an old version that a replacement remembers. If the new version repeats later ones, they count as new.

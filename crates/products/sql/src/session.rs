@@ -13,6 +13,7 @@ mod flink;
 mod functions;
 mod hiding;
 mod jobs;
+mod keep_states;
 mod keyless;
 mod lakes;
 mod lookup;

@@ -15,7 +15,7 @@ use crate::group::Member;
 use crate::job::JobError;
 use crate::limits::{
     IDLE_WAIT, LARGE_STEP_RECORDS, LOOK, MARKER_WAIT, NODE_REST, OFFSETS_PAUSE, PIECE_ROWS,
-    QUIET_WAIT, SCARCE_STEP_BYTES, STEP_BYTES,
+    QUIET_WAIT, SCARCE_STEP_BYTES, STEP_BYTES, WATCHED_OFFSETS_FACTOR,
 };
 use crate::log::{JobLog, LogError, LogTopic};
 use crate::query::fillers::Fillers;
@@ -135,7 +135,10 @@ impl<B: Body> Query<B> {
             let is_complete = !is_due && !log.has_turn();
             let is_awaited = is_complete && intake.is_awaited(&mut session.inputs);
             let (group, positions) = (&mut session.group, session.inputs.positions());
-            group.interval = log.offsets_interval();
+            group.interval = match status.is_watched() {
+                true => log.offsets_interval() / WATCHED_OFFSETS_FACTOR,
+                false => log.offsets_interval(),
+            };
             let waited = (log.now() - *unpublished_since.get_or_insert(log.now())).abs();
             if (is_awaited || !has_turn || waited >= ms(OFFSETS_PAUSE))
                 && group.publish(log, positions, is_awaited, status).await

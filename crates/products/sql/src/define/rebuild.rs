@@ -29,11 +29,24 @@ pub(crate) struct Step {
     pub(crate) author: Option<String>,
     /// Flink's state has the offsets of its inputs. So a view on Flink that reads a rebuilt one can't keep its state, and neither can its readers.
     pub(crate) starts_anew: bool,
-    /// See `Next::keeps_state`.
-    pub(crate) keeps_state: bool,
+    pub(crate) state: StateUse,
+}
+
+/// What a view that is rebuilt gains from its old state. See `Next::keeps_state`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StateUse {
+    None,
+    /// A backfill would give the same rows.
+    SavesWork,
+    /// Its input has lost records.
+    SavesRows,
 }
 
 impl Step {
+    pub(crate) fn keeps_state(&self) -> bool {
+        self.state != StateUse::None
+    }
+
     /// True if its job forgets its state and reads everything again.
     pub(crate) fn starts_over(&self) -> bool {
         self.query.is_some() || self.emptied.is_some()
@@ -64,7 +77,7 @@ impl Step {
         let is_own = |topic: &String| {
             let mut jobs = catalog.jobs().into_iter();
             self.starts_over()
-                && !self.keeps_state
+                && !self.keeps_state()
                 && catalog.over(topic).next().is_none()
                 && jobs.all(|(name, job)| name == self.name || job.dead_letters != *topic)
         };
@@ -206,7 +219,7 @@ pub(crate) fn plan(
             emptied,
             author: old.owner.clone(),
             starts_anew,
-            keeps_state: false,
+            state: StateUse::None,
         });
     }
     Ok((steps, after))

@@ -12,27 +12,28 @@
 //! The protocol runs as a job, so it outlasts its session and its worker. Each phase can be repeated from its start, so after a crash it continues
 //! with the stored phase. It reads, writes and deletes users' topics only with the permissions of the statement's author.
 
+mod catch_up;
 mod checks;
 mod drain;
 mod takeover;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use futures::{StreamExt, TryStreamExt};
 use mainstem_client::{Cluster, ClusterOptions, LogTable, when};
 use mainstem_exec::topics;
-use mainstem_jobs::{JobStatus, TopicPartition, grow_topic};
+use mainstem_jobs::{JobStatus, grow_topic};
 use mainstem_problem::{Problem, ProblemKind};
 use mainstem_syntax::error::SqlError;
 
 use super::owners::Owners;
-use super::report::{JobReport, JobState, read_reports};
-use super::subject::Subject;
-use super::traces;
+use super::report::{JobReport, read_reports};
 use crate::catalog::definitions::next::{Built, Next, Phase, Shortfall};
 use crate::catalog::definitions::{Catalog, Change, Definition, Definitions};
-use crate::limits::{CATCH_UP_TIME, DRAIN_TIME_MAX, FLINK_OPERATION, HOLD_TIME_MAX};
+use crate::limits::{DRAIN_TIME_MAX, FLINK_OPERATION, HOLD_TIME_MAX, SWITCHED_AT_ONCE};
+use catch_up::checkpoint_time;
 pub(crate) use takeover::discard;
 
 /// The pause after an error.
@@ -108,16 +109,32 @@ fn inputs<'a>(next: &'a Next, steps: &'a [Step<'a>], after: &'a Catalog) -> Vec<
     moved.collect()
 }
 
-/// How much longer a catch-up takes on Flink, which shows its progress only with checkpoints.
-fn checkpoint_time(steps: &[Step<'_>], after: &Catalog) -> Duration {
-    /// One may be in progress, one has the records, and one has the windows that they close.
-    const CHECKPOINTS: u64 = 3;
-    let on_flink = views(steps).filter(|(_, next, _)| next.definition.is_on_flink());
-    let intervals = on_flink.filter_map(|(name, next, _)| {
-        let view = Subject::of((name, &next.definition), after).and_then(Subject::into_view);
-        Some(view.ok()?.flink?.interval.unsigned_abs())
-    });
-    Duration::from_micros(CHECKPOINTS * intervals.sum::<u64>())
+/// The views among the steps, so that each reads only views of earlier levels.
+fn levels<'a>(steps: &[Step<'a>], after: &Catalog) -> Vec<Vec<(Step<'a>, &'a Built)>> {
+    let mut levels = Vec::<Vec<(Step<'_>, &Built)>>::new();
+    for &step @ (_, _, next) in steps {
+        let Some(built) = &next.built else {
+            continue;
+        };
+        let read = inputs(next, steps, after);
+        let has_input =
+            |level: &Vec<(_, &Built)>| level.iter().any(|it| read.contains(&&*it.1.rows));
+        let at = levels.iter().rposition(has_input).map_or(0, |it| it + 1);
+        match levels.get_mut(at) {
+            Some(level) => level.push((step, built)),
+            None => levels.push(vec![(step, built)]),
+        }
+    }
+    levels
+}
+
+/// Does the same for several views at a time, because most of its time is spent waiting for the cluster. The results keep their order.
+async fn for_each<T, R>(
+    items: impl IntoIterator<Item = T>,
+    work: impl AsyncFn(T) -> Result<R, SqlError>,
+) -> Result<Vec<R>, SqlError> {
+    let all = futures::stream::iter(items).map(|item| work(item));
+    all.buffered(SWITCHED_AT_ONCE).try_collect().await
 }
 
 impl Switch {
@@ -170,11 +187,7 @@ impl Switch {
                 self.enter(phase, Phase::Building).await?;
             }
             Phase::Building => {
-                let began = Instant::now();
-                self.catch_up(steps, after).await?;
-                if began.elapsed() <= CATCH_UP_TIME + checkpoint_time(steps, after)
-                    && self.check_rows(steps, after).await?
-                {
+                if self.catch_up(steps, after).await? && self.check_rows(steps, after).await? {
                     // Without the rights, the old version isn't even paused.
                     self.renewals(steps, after).await?;
                     self.enter(phase, Phase::Draining).await?;
@@ -231,114 +244,30 @@ impl Switch {
             .await
     }
 
-    async fn report(&mut self, job: &str) -> Result<Option<JobReport>, SqlError> {
-        Ok(read_reports(&self.cluster, &mut self.reports)
-            .await?
-            .remove(job))
+    async fn reports(&mut self) -> Result<BTreeMap<String, JobReport>, SqlError> {
+        read_reports(&self.cluster, &mut self.reports).await
     }
 
     /// Gives each next version an empty topic with the partitions of the view's own.
     async fn prepare(&self, steps: &[Step<'_>]) -> Result<(), SqlError> {
+        const OF_SOURCE: [(&str, &str); 3] = [
+            ("cleanup.policy", "delete"),
+            ("retention.ms", "-1"),
+            ("retention.bytes", "-1"),
+        ];
         let cluster = &self.cluster;
-        for (name, next, built) in views(steps) {
+        let prepare = async |(name, next, built): (&str, &Next, &Built)| {
             discard(cluster, name, next).await?;
-            let own = Built::of(name, &next.definition).rows;
-            let settings: &[_] = match next
-                .definition
-                .schema
-                .as_ref()
-                .is_some_and(|it| it.is_table())
-            {
+            let view = &next.definition;
+            let settings: &[_] = match view.schema.as_ref().is_some_and(|it| it.is_table()) {
                 true => &topics::OF_TABLE,
-                false => &[
-                    ("cleanup.policy", "delete"),
-                    ("retention.ms", "-1"),
-                    ("retention.bytes", "-1"),
-                ],
+                false => &OF_SOURCE,
             };
             topics::create_topic(cluster, &built.rows, settings).await?;
-            let partitions = topics::places(cluster, &own).await?.len();
-            grow_topic(
-                cluster,
-                &topics::find(cluster, &built.rows).await?,
-                partitions,
-            )
-            .await?;
-        }
-        Ok(())
-    }
-
-    /// Waits until one next version after the other has processed what its inputs have.
-    async fn catch_up(&mut self, steps: &[Step<'_>], after: &Catalog) -> Result<(), SqlError> {
-        for (_, next, built) in views(steps) {
-            let ends = self.ends(&inputs(next, steps, after)).await?;
-            self.reach((built, next), &ends, true).await?;
-            topics::wait_until_visible(&self.cluster, &built.rows).await?;
-        }
-        Ok(())
-    }
-
-    /// Waits for the other jobs that still fill the inputs of the next versions, unless they stand still.
-    async fn await_writers(&mut self, steps: &[Step<'_>], after: &Catalog) -> Result<(), SqlError> {
-        let origins = after.origins(views(steps).flat_map(|it| it.1.definition.reads.clone()));
-        for (name, job) in after.in_order() {
-            // Flink commits its positions only with a checkpoint.
-            let is_ours = job.is_job() && !job.is_on_flink();
-            if !is_ours || !origins.contains(name) || steps.iter().any(|it| it.0 == name) {
-                continue;
-            }
-            let topics = Vec::from_iter(job.reads.iter().filter_map(|it| after.topic_of(it)));
-            let ends = traces::ends(&self.cluster, &topics).await?;
-            while traces::lag(&self.cluster, name, &ends).await? > 0 {
-                let (now, report) = (self.definitions.catalog().await?, self.report(name).await?);
-                if now.get(name).is_none_or(|it| it.is_paused)
-                    || report
-                        .is_some_and(|it| it.failure().is_some() || it.waits_for_view().is_some())
-                {
-                    break;
-                }
-                tokio::time::sleep(GLANCE.1).await;
-            }
-        }
-        Ok(())
-    }
-
-    /// `None` if a topic is missing. Then the job waits for it, and has no rows.
-    async fn ends(
-        &self,
-        inputs: &[&str],
-    ) -> Result<Option<BTreeMap<TopicPartition, i64>>, SqlError> {
-        let ends = traces::ends(&self.cluster, inputs).await?;
-        let is_there = |topic: &&str| ends.keys().any(|(found, _)| **found == **topic);
-        Ok(inputs.iter().all(is_there).then_some(ends))
-    }
-
-    /// Waits until a job has passed these ends. If it must `settle`, it has also closed the windows that only wait for idle partitions.
-    async fn reach(
-        &mut self,
-        (built, next): (&Built, &Next),
-        ends: &Option<BTreeMap<TopicPartition, i64>>,
-        settles: bool,
-    ) -> Result<(), SqlError> {
-        let (Some(ends), began) = (ends, Instant::now()) else {
-            return match next.definition.is_on_flink() {
-                true => Err(SqlError::new(
-                    "Flink can't start while an input topic is missing",
-                )),
-                false => Ok(()),
-            };
+            let own = topics::places(cluster, &Built::of(name, view).rows).await?;
+            let topic = topics::find(cluster, &built.rows).await?;
+            Ok(grow_topic(cluster, &topic, own.len()).await.map(drop)?)
         };
-        let all = ends.values().sum::<i64>().unsigned_abs();
-        loop {
-            let report = self.report(&built.job).await?;
-            let report = report.filter(|it| it.run.0 == next.definition.number);
-            let is_settled =
-                report.is_some_and(|it| it.state == JobState::Running && it.processed >= all);
-            if (is_settled || !settles) && traces::lag(&self.cluster, &built.job, ends).await? == 0
-            {
-                return Ok(());
-            }
-            tokio::time::sleep((began.elapsed() / 10).clamp(GLANCE.0, GLANCE.1)).await;
-        }
+        for_each(views(steps), prepare).await.map(drop)
     }
 }

@@ -15,8 +15,7 @@ use super::{GLANCE, Session, StatementResult, missing, places, retention};
 use crate::catalog::definitions::next::{Built, Next, Phase, Shortfall, switch_job};
 use crate::catalog::definitions::{Catalog, Change, Definition};
 use crate::catalog::permission::{PermissionError, check_drop};
-use crate::define::kept_state;
-use crate::define::rebuild::Step;
+use crate::define::rebuild::{StateUse, Step};
 use crate::jobs::report::{JobReport, JobState, ReplacedInputs, replaced_inputs, stands_still};
 use crate::jobs::{flink, switch};
 use crate::limits::{BLOCKER_TIME_MAX, FLINK_FIRST_CONTACT};
@@ -255,7 +254,7 @@ async fn next_of(
         Initiator::Statement(ReplaceConsent::Confirmed)
         | Initiator::Pipeline(ReplaceConsent::Confirmed) => {
             let expired = losses(cluster, step, (steps, all), &ReplacedInputs::new()).await?;
-            (true, expired.is_empty() && !step.keeps_state)
+            (true, expired.is_empty())
         }
         Initiator::Widening => (false, true),
     };
@@ -265,7 +264,8 @@ async fn next_of(
         refills: step.emptied.is_some(),
         author: step.author.clone(),
         starts_anew: step.starts_anew,
-        keeps_state: step.keeps_state,
+        keeps_state: step.keeps_state(),
+        may_recompute: step.state == StateUse::SavesWork,
         must_process_all,
         must_read_all,
         ..Next::new((root.to_owned(), 0), step.new.clone(), when::now_ms())
@@ -344,30 +344,6 @@ pub(super) fn is_built(topic: &str, steps: &[Step]) -> bool {
     queries.any(|it| it.result.topic == topic)
 }
 
-/// Lets the views that would lose history keep their state, where that is possible. Others read their input again, so they need no pause.
-pub(super) async fn keep_states(
-    cluster: &Cluster,
-    steps: &mut [Step],
-    all: &Catalog,
-) -> Result<(), SqlError> {
-    let replaced = replaced_inputs(cluster).await?;
-    for at in 0..steps.len() {
-        let step = &steps[at];
-        let mut inputs = step
-            .new
-            .reads
-            .iter()
-            .filter_map(|it| new_rows(it, steps, all));
-        let is_candidate = step.query.is_some() && !inputs.any(|it| is_built(&it.topic, steps));
-        steps[at].keeps_state = is_candidate
-            && !losses(cluster, step, (steps, all), &replaced)
-                .await?
-                .is_empty()
-            && kept_state::is_possible(step, all);
-    }
-    Ok(())
-}
-
 /// What a job that starts over can't read again, as items of the confirmation.
 pub(super) async fn losses(
     cluster: &Cluster,
@@ -425,7 +401,7 @@ pub(super) async fn gaps(
     let replaced = replaced_inputs(cluster).await?;
     for step in steps
         .iter()
-        .filter(|it| it.starts_over() && !it.keeps_state)
+        .filter(|it| it.starts_over() && !it.keeps_state())
     {
         gaps.extend(losses(cluster, step, (steps, all), &replaced).await?);
     }

@@ -24,7 +24,7 @@ use super::{Session, places, retention};
 use crate::catalog::definitions::{Catalog, Change, Definition, OWN_RESTART};
 use crate::catalog::permission::{PermissionError, allows_topic, is_admin, require_topic};
 use crate::define::Query;
-use crate::define::rebuild::Step;
+use crate::define::rebuild::{StateUse, Step};
 
 impl Session {
     /// Checks the result of a query, and creates its schemas and its topic. If a dropped view has left that topic, it returns the query for [`Self::take_leftover`].
@@ -87,7 +87,7 @@ impl Session {
         }
         let (trial, statement) = (trial_of(&new, &query.view), new.statement.clone());
         let step = Step {
-            keeps_state: false,
+            state: StateUse::None,
             name: name.clone(),
             old: new.clone(),
             new,

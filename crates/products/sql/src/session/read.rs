@@ -265,7 +265,7 @@ impl Session {
             .filter_map(|name| Some((name, catalog.get(name)?)))
         {
             let report = reports.get(name).filter(|it| it.run == job.run());
-            if !self.waits && job.is_job() && job.hold().is_none() && is_filling(report) {
+            if !self.waits && job.is_job() && job.hold().is_none() && is_filling(job, report) {
                 let inputs = Vec::from_iter(job.reads.iter().filter_map(|it| catalog.topic_of(it)));
                 if traces::lag(&cluster, name, &traces::ends(&cluster, &inputs).await?).await? > 0 {
                     filling.insert(name, format!("{name} hasn't caught up with its inputs yet, so it may lack rows; mainstem sql --wait waits for it"));
@@ -310,9 +310,15 @@ impl Session {
     }
 }
 
-/// True if a job may not have processed the records that were there at its start.
-fn is_filling(report: Option<&JobReport>) -> bool {
-    report.is_none_or(|it| it.is_filling || it.state == JobState::Starting)
+/// True if a job may not have processed the records that were there at its start. After a switch, those are only the ones of the last moment.
+fn is_filling(job: &Definition, report: Option<&JobReport>) -> bool {
+    let completed_at_ms = job.view().and_then(|it| it.completed_at_ms);
+    completed_at_ms.is_none_or(is_long_ago)
+        && report.is_none_or(|it| it.is_filling || it.state == JobState::Starting)
+}
+
+fn is_long_ago(time_ms: i64) -> bool {
+    u128::from(when::now_ms().abs_diff(time_ms)) > QUIET_SWITCH.as_millis()
 }
 
 /// Why a job stands still.
@@ -320,8 +326,7 @@ fn stillness(name: &str, job: &Definition, report: Option<&JobReport>) -> Option
     match (job.hold(), &job.next) {
         (Some(cause), None) => return Some(format!("{name} may lack rows, because {cause}")),
         (Some(cause), Some(next)) => {
-            let is_slow =
-                u128::from(when::now_ms().abs_diff(next.since_ms)) > QUIET_SWITCH.as_millis();
+            let is_slow = is_long_ago(next.since_ms);
             return is_slow.then(|| format!("the rows of {name} may be old, because {cause}"));
         }
         (None, _) => {}

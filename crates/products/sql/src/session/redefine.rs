@@ -5,8 +5,9 @@ use mainstem_rows::schema::Fallback;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{ObjectKind, ReplaceConsent, Statement};
 
-use super::beside::{Initiator, keep_states};
+use super::beside::Initiator;
 use super::declared::unplaced;
+use super::keep_states::keep_states;
 use super::replace::{changed_meanwhile, check_undisturbed};
 use super::undeclared::Inferred;
 use super::{Defined, Session};
@@ -50,7 +51,7 @@ impl Session {
             return Ok(Vec::new());
         }
         keep_states(&self.connected().await?.cluster, &mut steps, &all).await?;
-        let treatment = |step: &Step| match (step.starts_over(), step.keeps_state) {
+        let treatment = |step: &Step| match (step.starts_over(), step.keeps_state()) {
             (false, _) => ReplaceEffect::Continued,
             (_, true) => ReplaceEffect::KeepsState,
             _ => ReplaceEffect::Rebuilt,
@@ -76,7 +77,7 @@ impl Session {
         });
         let views = steps
             .iter()
-            .filter(|it| it.query.is_some() && !it.keeps_state);
+            .filter(|it| it.query.is_some() && !it.keeps_state());
         let views = Vec::from_iter(views.map(|it| (it.name.clone(), it.new.dead_letters.clone())));
         let inferred = Inferred::default();
         Box::pin(self.rebuild(root, steps, (&all, &inferred), initiator)).await?;

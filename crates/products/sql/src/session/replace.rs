@@ -10,8 +10,9 @@ use mainstem_rows::schema::identifier;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Name, ObjectKind, Parsed, ReplaceConsent, Statement, same_text};
 
-use super::beside::{Initiator, gaps, is_built, keep_states, new_rows};
+use super::beside::{Initiator, gaps, is_built, new_rows};
 use super::hiding::check_new_name;
+use super::keep_states::keep_states;
 use super::outgrown::OtherInputs;
 use super::output::{check_empty, has_records};
 use super::store::new_sources;
@@ -19,7 +20,7 @@ use super::undeclared::{Inferred, Inputs};
 use super::{Session, StatementResult, retention};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::{check_drop, check_job, check_new, require_topic, visible};
-use crate::define::rebuild::{Readers, Step, affected};
+use crate::define::rebuild::{Readers, StateUse, Step, affected};
 
 impl Session {
     /// The new query of a view may use columns that its captured tables have gained, as after a rename.
@@ -228,8 +229,14 @@ impl Session {
             {
                 effects.push(format!("take {name} from its owner {owner}: it then runs with your permissions and address, and no longer commits together with that owner's views"));
             }
-            if step.keeps_state {
-                effects.push(format!("pause {name} until the switch: its new version continues with its state, because its input has lost records"));
+            if step.keeps_state() {
+                let cause = match step.state {
+                    StateUse::SavesRows => ", because its input has lost records",
+                    _ => "",
+                };
+                effects.push(format!(
+                    "pause {name} until the switch: its new version continues with its state{cause}"
+                ));
             }
             for topic in step.side_topics(all) {
                 if has_records(cluster, &topic).await? {

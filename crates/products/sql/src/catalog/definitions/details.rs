@@ -111,6 +111,9 @@ pub(crate) struct ViewDetails {
     pub(crate) stores_sources: bool,
     /// True if it has got its rows from a switch, and not from a commit of its own.
     pub(crate) is_switched: bool,
+    /// When that switch ended, if it gave the view all its rows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) completed_at_ms: Option<i64>,
     /// True with the option `retention`.
     pub(crate) has_retention: bool,
     /// The option `commit.group`.

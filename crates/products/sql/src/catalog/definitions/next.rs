@@ -42,10 +42,13 @@ pub(crate) struct Next {
     /// True for a view that can't take over what was built. It starts again at the switch, and the build only proves that it works.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) starts_anew: bool,
-    /// True for a view whose next version starts with the old state, because its input has lost records. The old job is held from the
-    /// start, so no record is processed twice, and its dead letters stay.
+    /// True for a view whose next version starts with the old state. The old job is held from the start, so no record is processed twice,
+    /// and its dead letters stay.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) keeps_state: bool,
+    /// True if that state only saves work. If it can't be used, the view is computed from its inputs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) may_recompute: bool,
     /// True while a cancellation waits for Flink to stop a next version.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_cancelled: bool,
@@ -158,6 +161,7 @@ impl Next {
             author: None,
             starts_anew: false,
             keeps_state: false,
+            may_recompute: false,
             is_cancelled: false,
             must_process_all: false,
             must_read_all: false,

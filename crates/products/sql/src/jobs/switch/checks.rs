@@ -58,6 +58,26 @@ impl Switch {
         .await
     }
 
+    /// For an old state that can't be read. If it only saves work, the preparation starts again without it.
+    pub(super) async fn give_up_state(
+        &mut self,
+        (name, _, next): Step<'_>,
+        cause: String,
+    ) -> Result<(), SqlError> {
+        if !next.may_recompute {
+            let shortfall = Shortfall::State { cause };
+            return self.give_up((name, next.phase), shortfall).await;
+        }
+        self.change(next.phase, |_, old| {
+            let next = old.next.clone().map(|next| Next {
+                keeps_state: next.keeps_state && !next.may_recompute,
+                ..*next
+            });
+            old.with_next(next)
+        })
+        .await
+    }
+
     /// Nothing shows whether the next version had read the records before they expired.
     async fn expired(
         &self,
@@ -65,7 +85,7 @@ impl Switch {
         steps: &[Step<'_>],
         after: &Catalog,
     ) -> Result<Option<Shortfall>, SqlError> {
-        if !next.must_read_all {
+        if !next.must_read_all || next.keeps_state {
             return Ok(None);
         }
         for topic in inputs(next, steps, after) {

@@ -9,7 +9,8 @@ use mainstem_exec::topics;
 use mainstem_jobs::{Job, fence_job};
 use mainstem_syntax::error::SqlError;
 
-use super::{GLANCE, Step, Switch, inputs, views};
+use super::catch_up::Proof;
+use super::{GLANCE, Step, Switch, for_each, inputs, views};
 use crate::catalog::definitions::Catalog;
 use crate::catalog::definitions::next::{Next, Phase};
 use crate::jobs::report::{JobReport, JobState};
@@ -26,13 +27,14 @@ impl Switch {
         steps: &[Step<'_>],
         after: &Catalog,
     ) -> Result<bool, SqlError> {
-        for (name, old, _) in steps.iter().filter(|(_, old, _)| old.is_job()) {
-            // The job in the state of a drill is production's.
-            if old.is_on_flink() && !old.is_held {
-                self.stop_on_flink(name, old.run()).await?;
-            } else {
-                self.stop(name, Some(old.run())).await?;
-            }
+        let jobs = steps.iter().filter(|(_, old, _)| old.is_job());
+        // The job in the state of a drill is production's.
+        let (on_flink, own): (Vec<&Step<'_>>, _) =
+            jobs.partition(|(_, old, _)| old.is_on_flink() && !old.is_held);
+        let own = own.iter().map(|(name, old, _)| (*name, Some(old.run())));
+        self.stop(&Vec::from_iter(own)).await?;
+        for (name, old, _) in on_flink {
+            self.stop_on_flink(name, old.run()).await?;
         }
         let can_end_together =
             |next: &Next| next.definition.is_grouped() && (next.ends_together || !next.is_drained);
@@ -59,18 +61,16 @@ impl Switch {
         steps: &[Step<'_>],
         after: &Catalog,
     ) -> Result<Option<bool>, SqlError> {
-        let (mut goals, mut rows) = (Vec::new(), Vec::new());
-        for (_, next, built) in views(steps) {
-            let goal = self.ends(&inputs(next, steps, after)).await?;
-            rows.extend(goal.is_some().then_some(&*built.rows));
-            goals.push(goal);
-        }
+        let nexts = views(steps).map(|it| it.1);
+        let goals = self.goals(nexts, steps, after).await?;
+        let running = views(steps).zip(&goals).filter(|it| it.1.is_some());
+        let rows = Vec::from_iter(running.map(|((.., built), _)| &*built.rows));
         if rows.is_empty() {
             return Ok(None);
         }
         if views(steps).any(|(_, next, _)| !next.ends_together) {
             for ((_, next, built), goal) in views(steps).zip(goals) {
-                self.reach((built, next), &goal, false).await?;
+                self.reach((built, next), &goal, Proof::None).await?;
             }
             self.mark(|_, next| next.ends_together = true).await?;
         }
@@ -88,8 +88,8 @@ impl Switch {
                 }
             }
         }
+        self.stop_next_jobs(steps).await?;
         for (.., built) in views(steps) {
-            self.stop(&built.job, None).await?;
             topics::wait_until_visible(&self.cluster, &built.rows).await?;
         }
         // If one job has started again, the group has chosen another last epoch, and some may have stopped before it.
@@ -99,13 +99,11 @@ impl Switch {
 
     /// Stops one new job after the other, in the order of their dependencies.
     async fn end_in_order(&mut self, steps: &[Step<'_>], after: &Catalog) -> Result<(), SqlError> {
-        let mut goals = Vec::new();
-        for (_, next, _) in views(steps) {
-            goals.push(self.ends(&inputs(next, steps, after)).await?);
-        }
+        let nexts = views(steps).map(|it| it.1);
+        let goals = self.goals(nexts, steps, after).await?;
         // An outer join needs the views before it to reach its events.
         for ((_, next, built), goal) in views(steps).zip(&goals).filter(|it| !it.0.1.is_drained) {
-            self.reach((built, next), goal, false).await?;
+            self.reach((built, next), goal, Proof::None).await?;
         }
         for ((name, next, built), mut goal) in views(steps).zip(goals) {
             if !next.is_drained {
@@ -113,12 +111,12 @@ impl Switch {
                 own.retain(|topic| views(steps).any(|(.., it)| it.rows == *topic));
                 let own = traces::ends(&self.cluster, &own).await?;
                 goal.iter_mut().for_each(|goal| goal.extend(own.clone()));
-                self.reach((built, next), &goal, false).await?;
+                self.reach((built, next), &goal, Proof::None).await?;
                 self.mark(|other, next| next.is_drained |= other == name)
                     .await?;
             }
             if !next.definition.is_on_flink() {
-                self.stop(&built.job, None).await?;
+                self.stop(&[(&built.job, None)]).await?;
             } else if !self
                 .stop_on_flink(&built.job, next.definition.run())
                 .await?
@@ -133,22 +131,27 @@ impl Switch {
         Ok(())
     }
 
-    /// Waits until a worker has stopped a job, and keeps its last step from being committed. `run` is what a held job reports.
+    pub(super) async fn stop_next_jobs(&mut self, steps: &[Step<'_>]) -> Result<(), SqlError> {
+        let jobs = views(steps).map(|(.., built)| (&*built.job, None));
+        self.stop(&Vec::from_iter(jobs)).await
+    }
+
+    /// Waits until the workers have stopped some jobs, and keeps their last steps from being committed. A held job comes with the run that it reports.
     pub(super) async fn stop(
         &mut self,
-        job: &str,
-        run: Option<(u64, u64)>,
+        jobs: &[(&str, Option<(u64, u64)>)],
     ) -> Result<(), SqlError> {
         let began = Instant::now();
-        while began.elapsed() < STOP
-            && self
-                .report(job)
-                .await?
-                .is_some_and(|it| Some(it.run) != run)
-        {
+        while began.elapsed() < STOP {
+            let reports = self.reports().await?;
+            let mut all = jobs.iter();
+            if all.all(|(job, run)| reports.get(*job).is_none_or(|it| Some(it.run) == *run)) {
+                break;
+            }
             tokio::time::sleep(GLANCE.0).await;
         }
-        Ok(fence_job(&self.cluster, &Job::new(job, &[])).await?)
+        let fence = async |job: &str| Ok(fence_job(&self.cluster, &Job::new(job, &[])).await?);
+        for_each(jobs.iter().map(|it| it.0), fence).await.map(drop)
     }
 
     /// Waits until the paused supervisor with this `run` has stopped its job on Flink.
@@ -158,10 +161,10 @@ impl Switch {
         run: (u64, u64),
     ) -> Result<flink::Course, SqlError> {
         let began = Instant::now();
-        let rests = |it: JobReport| {
+        let rests = |it: &JobReport| {
             it.run == run && matches!(it.state, JobState::Paused | JobState::Failed)
         };
-        while began.elapsed() < STOP && !self.report(job).await?.is_some_and(rests) {
+        while began.elapsed() < STOP && !self.reports().await?.get(job).is_some_and(rests) {
             tokio::time::sleep(GLANCE.0).await;
         }
         flink::await_rest(&self.cluster, job, FLINK_OPERATION).await

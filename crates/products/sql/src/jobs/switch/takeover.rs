@@ -10,8 +10,8 @@ use mainstem_jobs::{Job, fence_group_of, fence_job};
 use mainstem_protocol::Str;
 use mainstem_syntax::error::SqlError;
 
-use super::{Step, Switch, views};
-use crate::catalog::definitions::next::{Built, Next, Phase, Shortfall};
+use super::{Step, Switch, for_each, levels, views};
+use crate::catalog::definitions::next::{Built, Next, Phase};
 use crate::catalog::definitions::{Catalog, Change, Definition};
 use crate::jobs::subject::Subject;
 use crate::jobs::{flink, traces};
@@ -24,7 +24,7 @@ impl Switch {
         before: &Catalog,
         after: &Catalog,
     ) -> Result<(), SqlError> {
-        self.stop(name, Some(old.run())).await?;
+        self.stop(&[(name, Some(old.run()))]).await?;
         let planned = |view, catalog| Subject::of((name, view), catalog)?.into_view()?.plan();
         let ((was, _), (now, _)) = (planned(old, before)?, planned(&next.definition, after)?);
         let (own, job) = (Job::new(name, &[]), Job::new(&Built::beside(name).job, &[]));
@@ -35,14 +35,12 @@ impl Switch {
             old: &was.pipeline,
             new: &now.pipeline,
         };
-        let failed = |error: HandoverError| SqlError::new(error.to_string());
         let mut claim = WriterClaim::new(&self.cluster, &job)
             .await
             .map_err(failed)?;
         match claim.seed(&seed).await {
             Err(error @ HandoverError::Unreadable { .. }) => {
-                let cause = error.to_string();
-                self.give_up((name, next.phase), Shortfall::State { cause })
+                self.give_up_state((name, old, next), error.to_string())
                     .await?;
                 Err(failed(error))
             }
@@ -77,48 +75,105 @@ impl Switch {
         .await
     }
 
-    /// Gives a view the rows and the state that were built for it. Returns a client with its author's permissions, or `None` if the switch has ended.
+    /// Gives some views that don't read each other the rows and the states that were built for them. `copies` has the topics of earlier ones.
+    ///
+    /// Returns a client with the permissions of each view's author, or `None` if the switch has ended.
     async fn take_over(
         &mut self,
-        (name, old, next): Step<'_>,
-        handover: &ViewHandover<'_>,
-    ) -> Result<Option<Cluster>, SqlError> {
-        let (cluster, job) = (self.cluster.clone(), &handover.to.job);
-        let failed = |error: HandoverError| SqlError::new(error.to_string());
-        let grants = handover_grants(handover, next.built == Some(Built::beside(name)));
-        let user = Cluster::connect(self.options.working_for(&self.rights(next)?, grants)).await?;
-        let mut claim = WriterClaim::new(&user, job).await.map_err(failed)?;
-        // If the switch ends after this check, the new job fences the claim.
-        let now = self.definitions.catalog().await?;
-        if now
-            .get(name)
-            .and_then(|it| it.next.as_deref())
-            .is_none_or(|it| it.root != self.root)
-        {
+        level: &[(Step<'_>, &Built)],
+        copies: &BTreeMap<Str, Str>,
+    ) -> Result<Option<Vec<Cluster>>, SqlError> {
+        let sides = level.iter().map(|((name, _, next), built)| {
+            let view = &next.definition;
+            (built.side(view), Built::of(name, view).side(view))
+        });
+        let sides = Vec::from_iter(sides);
+        let views = level.iter().zip(&sides).map(|((step, _), (from, to))| {
+            let handover = ViewHandover {
+                from,
+                to,
+                has_keys: (step.2.definition.schema.as_ref()).is_some_and(|it| it.is_table()),
+                inputs: copies,
+                number: self.root.1,
+            };
+            (*step, handover)
+        });
+        let views = Vec::from_iter(views);
+        let claim = async |((name, _, next), handover): &(Step<'_>, ViewHandover<'_>)| {
+            let grants = handover_grants(handover, next.built == Some(Built::beside(name)));
+            let options = self.options.working_for(&self.rights(next)?, grants);
+            let user = Cluster::connect(options).await?;
+            let claim = WriterClaim::new(&user, &handover.to.job).await;
+            Ok((user, claim.map_err(failed)?))
+        };
+        let claims = for_each(&views, claim).await?;
+        // If the switch ends after this check, the new jobs fence the claims.
+        if super::steps(&self.definitions.catalog().await?, &self.root).is_empty() {
             return Ok(None);
         }
-        fence_group_of(&cluster, job).await?;
+        let hand_over = async |((step, handover), (user, claim))| {
+            self.hand_over((step, &handover), (&user, claim)).await?;
+            Ok(user)
+        };
+        let all = views.into_iter().zip(claims);
+        for_each(all, hand_over).await.map(Some)
+    }
+
+    async fn hand_over(
+        &self,
+        ((name, old, next), handover): (Step<'_>, &ViewHandover<'_>),
+        (user, mut claim): (&Cluster, WriterClaim),
+    ) -> Result<(), SqlError> {
+        let (cluster, job) = (&self.cluster, &handover.to.job);
+        fence_group_of(cluster, job).await?;
         if old.is_on_flink() {
-            flink::clean_up(&cluster, name, old.number).await?;
+            flink::clean_up(cluster, name, old.number).await?;
         }
         let rows = &handover.to.rows;
         if let Some(id) = &next.displaces
             && (cluster.find_topic(rows).await?).is_some_and(|it| it.id == *id)
         {
-            traces::save_rows(&cluster, rows).await?;
-            traces::delete_topic(&user, rows).await?;
+            traces::save_rows(cluster, rows).await?;
+            traces::delete_topic(user, rows).await?;
         }
         for renewal in &next.renewals {
-            renewal.apply(&cluster, &user).await?;
+            renewal.apply(cluster, user).await?;
         }
         if next.starts_anew {
-            discard(&cluster, name, next).await?;
-            traces::delete_state(&cluster, name).await?;
+            discard(cluster, name, next).await?;
+            Ok(traces::delete_state(cluster, name).await?)
         } else {
             claim.hand_over(handover).await.map_err(failed)?;
-            traces::delete_offsets(&cluster, job).await?;
+            Ok(traces::delete_offsets(cluster, job).await?)
         }
-        Ok(Some(user))
+    }
+
+    /// Hands all views over, and deletes what was built beside them. False if the switch has ended.
+    async fn move_views(&mut self, steps: &[Step<'_>], after: &Catalog) -> Result<bool, SqlError> {
+        // After a RENAME, such a job is the view's old one.
+        self.stop_next_jobs(steps).await?;
+        let (mut copies, mut moved) = (BTreeMap::<Str, Str>::new(), Vec::new());
+        for level in levels(steps, after) {
+            let Some(users) = self.take_over(&level, &copies).await? else {
+                return Ok(false);
+            };
+            for (((name, _, next), built), user) in level.into_iter().zip(users) {
+                let view = &next.definition;
+                let (from, to) = (built.side(view), Built::of(name, view).side(view));
+                let mut topics = from.topics();
+                topics.retain(|it| !to.topics().contains(it));
+                moved.push((user, built, topics));
+                copies.insert(from.rows, to.rows);
+            }
+        }
+        let delete = async |(user, built, topics): (Cluster, &Built, Vec<Str>)| {
+            traces::delete_state(&self.cluster, &built.job).await?;
+            for topic in topics {
+                traces::delete_topic(&user, &topic).await?;
+            }
+            Ok(())
+        };
+        for_each(moved, delete).await.map(|_| true)
     }
 
     pub(super) async fn switch(
@@ -126,36 +181,10 @@ impl Switch {
         steps: &[Step<'_>],
         after: &Catalog,
     ) -> Result<(), SqlError> {
-        let (cluster, mut copies) = (self.cluster.clone(), BTreeMap::<Str, Str>::new());
-        let mut copied = Vec::new();
-        for step @ (name, _, next) in steps {
-            let (Some(built), view) = (&next.built, &next.definition) else {
-                continue;
-            };
-            // After a RENAME, this is the view's old job.
-            self.stop(&built.job, None).await?;
-            let (from, to) = (built.side(view), Built::of(name, view).side(view));
-            let handover = ViewHandover {
-                from: &from,
-                to: &to,
-                has_keys: view.schema.as_ref().is_some_and(|it| it.is_table()),
-                inputs: &copies,
-                number: self.root.1,
-            };
-            let Some(user) = self.take_over(*step, &handover).await? else {
-                return Ok(());
-            };
-            let mut topics = from.topics();
-            topics.retain(|it| !to.topics().contains(it));
-            copied.push((user, &built.job, topics));
-            copies.insert(from.rows, to.rows);
+        if !self.move_views(steps, after).await? {
+            return Ok(());
         }
-        for (user, job, topics) in copied {
-            traces::delete_state(&cluster, job).await?;
-            for topic in topics {
-                traces::delete_topic(&user, &topic).await?;
-            }
-        }
+        let cluster = self.cluster.clone();
         let mut refilled = BTreeMap::new();
         for (name, _, next) in steps {
             let input = next
@@ -174,9 +203,10 @@ impl Switch {
             changes.retain(|_| !super::steps(catalog, root).is_empty());
             for (name, new) in &mut changes {
                 if let Some(view) = new.as_mut().and_then(Definition::view_mut)
-                    && views(steps).any(|it| it.0 == name)
+                    && let Some((_, next, _)) = views(steps).find(|it| it.0 == name)
                 {
                     view.is_switched = true;
+                    view.completed_at_ms = (!next.starts_anew).then(when::now_ms);
                 }
                 if let (Some(new), Some(id)) = (
                     new.as_mut().and_then(Definition::sink_mut),
@@ -189,6 +219,11 @@ impl Switch {
         };
         self.definitions.change(decide).await
     }
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is for `map_err`")]
+fn failed(error: HandoverError) -> SqlError {
+    SqlError::new(error.to_string())
 }
 
 /// Deletes what the job of a next version has written. After a `RENAME`, that job is the view's old one, and its topics may have the only copy of the rows.

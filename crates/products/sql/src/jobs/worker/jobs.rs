@@ -399,7 +399,9 @@ fn spawn(
     let share = memory::for_steps(owner.caller().map(|it| &it.principal));
     let launch = Launch::new(context, name, definition)?;
     let space = context.states.space.clone();
+    let is_next = definition.role().is_some();
     let limit = move |status: &JobStatus| {
+        status.set_watched(is_next);
         status.limit_steps(share);
         if let Some(space) = space {
             status.set_space(space);
