@@ -106,6 +106,24 @@ impl Registry {
         })
     }
 
+    /// The id of a schema that the subject has or had, as long as it is only soft-deleted.
+    pub fn known_id<'a>(
+        &'a self,
+        subject: &'a str,
+        schema: &'a Schema,
+    ) -> BoxFuture<'a, Result<Option<i32>, RegistryError>> {
+        Box::pin(async move {
+            let snapshot = self.store.refresh(Instant::now()).await?;
+            let subject = self.resolve(&snapshot.state, Operation::Write, subject)?;
+            let is_same = |id: &i32| {
+                let stored = snapshot.schema(*id);
+                stored.is_ok_and(|it| it.canonical() == schema.canonical())
+            };
+            let mut ids = snapshot.state.versions(&subject, true).map(|it| it.id);
+            Ok(ids.find(is_same))
+        })
+    }
+
     /// An alias can lead to the subject of another topic, so the permission is checked for its target.
     fn resolve(
         &self,

@@ -268,12 +268,96 @@ fn a_view_in_avro_can_change_its_types() {
         "name: avro\ntopics: {t: {}}",
     )
     .unwrap();
-    for (column, step) in [("id", "create view v"), ("id > 0", "delete schema v-value")] {
+    let query = |text: &str| node.run_with(&["sql", "--wait"], text);
+    let apply = |column: &str| {
         let sql = format!(
             "CREATE SOURCE t (id INT); CREATE MATERIALIZED VIEW v WITH (format = 'avro') AS SELECT {column} AS c FROM t"
         );
         std::fs::write(dir.path().join("v.sql"), sql).unwrap();
-        check(pipeline(&node, dir.path(), "apply"), 0, step);
+        pipeline(&node, dir.path(), "apply")
+    };
+    check(apply("id"), 0, "create view v");
+    check(query("INSERT INTO t VALUES (7); SELECT c FROM v"), 0, "7");
+    let done = apply("-id");
+    assert!(done.out.starts_with("change view v\n"), "{done:?}");
+    check(apply("id > 0"), 0, "delete schema v-value\nchange view v");
+    check(query("SELECT c FROM v"), 0, "true");
+    // This version has no rows, so the old one stays. It must still start, although its subject has another schema now.
+    check(apply("1 / (id - 7)"), 1, "has no rows");
+    check(
+        query("RESTART v; INSERT INTO t VALUES (0); SELECT c FROM v"),
+        0,
+        "false",
+    );
+}
+
+/// No version deletes `total`, which the sink would refuse without `refill`.
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_view_serves_while_all_around_it_changes() {
+    const FUNCTION: &str = "CREATE FUNCTION f(x BIGINT) RETURNS BIGINT LANGUAGE HTTP WITH (url = 'http://127.0.0.1:1/f');";
+    let (dir, node) = shop();
+    // Views as `name=column from`, other statements, options of the sink, some steps, and the total.
+    for (views, others, sink, steps, total) in [
+        ("a=id t,total=id a", "", "", "create view total", "1"),
+        (
+            "a=id+1 t,total=id a",
+            FUNCTION,
+            "",
+            "create function f()\nchange view a",
+            "2",
+        ),
+        (
+            "a=id+2 t,m=id*2 a,total=id m",
+            "",
+            "",
+            "change view a\ncreate view m\nchange view total",
+            "6",
+        ),
+        (
+            "a=id+3 t,total=id a",
+            "",
+            "",
+            "change sink live\ndelete view m\ndelete topic m",
+            "4",
+        ),
+        (
+            "a=id+4 t,total=id a",
+            "",
+            ", commit.interval.ms: 5",
+            "change view total\ncreate sink live",
+            "5",
+        ),
+        ("a=id+4 t,z=id+5 t,total=id a", "", "", "create view z", "5"),
+        (
+            "z=id+6 t,a=id z,total=id a",
+            "",
+            "",
+            "change view z\nchange view a",
+            "7",
+        ),
+    ] {
+        let yaml = format!(
+            "name: sums\ntopics: {{t: }}\nsinks: {{live: {{from: total, connector: sqlite, path: live.db{sink}}}}}"
+        );
+        let views = views.split(',').map(|view| {
+            let [name, id, from] = view.split(['=', ' ']).collect::<Vec<_>>().try_into().unwrap();
+            format!("CREATE MATERIALIZED VIEW {name} AS SELECT k, max({id}) AS id FROM {from} GROUP BY k;")
+        });
+        let sql = format!(
+            "CREATE SOURCE t (k INT, id BIGINT); {others} {}",
+            views.collect::<String>()
+        );
+        std::fs::write(dir.path().join("pipeline.yaml"), yaml).unwrap();
+        std::fs::write(dir.path().join("a.sql"), sql).unwrap();
+        let done = pipeline(&node, dir.path(), "apply --allow-data-loss");
+        assert!(!done.out.contains("delete view total"), "{done:?}");
+        check(done, 0, steps);
+        if total == "1" {
+            node.run_with(&["produce", "t"], "{\"k\":1,\"id\":1}\n");
+        }
+        await_rows(dir.path(), total);
+        check(pipeline(&node, dir.path(), "plan --check"), 0, "no changes");
     }
 }
 

@@ -50,6 +50,41 @@ fn topics_need_no_declaration() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_replacement_keeps_its_state_unless_records_have_failed() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/kept_state.txt"));
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn views_are_complete_after_a_switch_under_load() {
+    let dir = tempfile::tempdir().unwrap();
+    let view = |name: &str, query: &str| format!("MATERIALIZED VIEW {name} AS SELECT k, {query};");
+    let base = |n| view("base", &format!("count(*) + {n} AS n FROM s GROUP BY k"));
+    let readers = (0..6).map(|at| format!("CREATE {}", view(&format!("v{at}"), "n FROM base")));
+    let all = format!("CREATE {}{}", base(0), readers.collect::<String>());
+    let source = "CREATE SOURCE s (k INT); INSERT INTO s VALUES (1)";
+    let node = play(
+        dir.path(),
+        &format!("> {source}; {all} SELECT n FROM v5\n1"),
+    );
+    std::thread::scope(|scope| {
+        let replacements = scope.spawn(|| {
+            for n in 1..3 {
+                let replace = format!("CREATE OR REPLACE FORCE {}", base(n));
+                let done = node.run_with(&["sql"], &format!("{replace} SELECT k FROM v5"));
+                assert_eq!(done.out.trim(), "1", "{done:?}");
+                assert!(!done.err.contains("warning"), "{done:?}");
+            }
+        });
+        while !replacements.is_finished() {
+            node.run_with(&["produce", "s"], "{\"k\":1}\n");
+        }
+    });
+}
+
+#[test]
 fn queries_take_quoted_capitals_and_a_limit_of_changes() {
     let dir = tempfile::tempdir().unwrap();
     play(dir.path(), include_str!("sql_statements/queries.txt"));

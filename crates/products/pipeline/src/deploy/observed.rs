@@ -8,6 +8,7 @@ use mainstem_schema::SchemaType;
 use mainstem_sql::{Defined, ReplacedInputs};
 
 use super::manifest::{Applied, Properties};
+use super::plan::Group;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Observed {
@@ -25,6 +26,8 @@ pub(super) struct Observed {
     pub replaced_inputs: ReplacedInputs,
     /// The sources that only gain columns, and whose readers can go on. The flag is true if no record can have the new fields yet.
     pub extended: Vec<(String, bool)>,
+    /// The changed definitions that SQL can replace.
+    pub groups: Vec<Group>,
     pub connectors: BTreeMap<String, Properties>,
     pub alerts: BTreeMap<String, RuleDefinition>,
     /// True for Apache Kafka.

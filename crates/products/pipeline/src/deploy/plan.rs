@@ -7,6 +7,7 @@ mod breaks;
 mod cycles;
 mod definitions;
 mod ownership;
+mod replacements;
 mod replay;
 mod schemas;
 mod services;
@@ -18,15 +19,16 @@ mod topics;
 
 use std::collections::BTreeSet;
 
-use mainstem_sql::{Defined, FlinkTrial};
+use mainstem_sql::{Defined, FlinkTrial, ReplaceEffect};
 use serde::Serialize;
 
 use super::guarantee::PathGuarantee;
-use super::manifest::{Applied, Manifest};
+use super::manifest::{Applied, Manifest, find};
 use super::observed::Observed;
 use super::step::{Action, Operation, Step};
 use super::writer::Writer;
 pub use blocker::{Consent, PlanBlocker, Risk};
+pub(super) use replacements::Group;
 pub use schemas::SchemaImpact;
 
 /// What an apply would do.
@@ -54,6 +56,13 @@ pub(super) enum Goal {
     DeleteWithData,
 }
 
+/// When something is removed. What an old version of a view needs stays until its switch.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Time {
+    First,
+    Last,
+}
+
 struct Planner<'a> {
     goal: Goal,
     wanted: &'a Manifest,
@@ -62,6 +71,8 @@ struct Planner<'a> {
     applied: &'a Applied,
     /// The wanted definitions that start from nothing.
     fresh: BTreeSet<&'a str>,
+    /// Those of them that SQL replaces.
+    groups: Vec<&'a Group>,
     /// The topics that the plan deletes. It may create them again.
     deleted: BTreeSet<String>,
     /// The writers that this plan or an earlier one removes.
@@ -135,37 +146,13 @@ impl Plan {
     }
 
     pub(super) fn object(&mut self, risk: Risk, cause: String, remedy: impl Into<String>) {
-        self.block(PlanBlocker {
-            risk,
-            cause,
-            remedy: remedy.into(),
-            restarted: None,
-        });
-    }
-
-    /// Adds a blocker that holds only if `job` starts over. See [`Self::treat`].
-    pub(super) fn object_to_restart(
-        &mut self,
-        job: &str,
-        risk: Risk,
-        cause: String,
-        remedy: impl Into<String>,
-    ) {
-        self.block(PlanBlocker {
-            risk,
-            cause,
-            remedy: remedy.into(),
-            restarted: Some(job.to_owned()),
-        });
-    }
-
-    fn block(&mut self, blocker: PlanBlocker) {
-        if self
-            .blockers
-            .iter()
-            .all(|known| known.cause != blocker.cause)
-        {
-            self.blockers.push(blocker);
+        if self.blockers.iter().all(|known| known.cause != cause) {
+            let remedy = remedy.into();
+            self.blockers.push(PlanBlocker {
+                risk,
+                cause,
+                remedy,
+            });
         }
     }
 }
@@ -174,12 +161,16 @@ fn compare(goal: Goal, wanted: &Manifest, cluster: &Observed) -> Plan {
     let none = Applied::default();
     let applied = cluster.pipelines.get(&wanted.name).unwrap_or(&none);
     let manifest = definitions::name_inserts(wanted, applied, cluster);
+    // SQL was asked about the files, and a search for drift compares those of the last apply.
+    let groups = Group::all(wanted, cluster);
+    let is_wanted = |planned: &&Group| groups.iter().any(|it| it.stages == planned.stages);
     let mut planner = Planner {
         goal,
         wanted: &manifest,
         cluster,
         applied,
         fresh: definitions::fresh(&manifest, cluster),
+        groups: Vec::from_iter(cluster.groups.iter().filter(is_wanted)),
         deleted: BTreeSet::new(),
         removed: applied.removed_after(&manifest),
         plan: Plan::default(),
@@ -201,9 +192,9 @@ fn compare(goal: Goal, wanted: &Manifest, cluster: &Observed) -> Plan {
 impl Planner<'_> {
     fn add_steps(&mut self) {
         self.remove_services();
-        self.remove_definitions();
+        self.remove_definitions(Time::First);
         self.remove_old_results();
-        self.remove_topics();
+        self.remove_topics(Time::First);
         self.remove_schemas();
         // A contract needs its schema, and a source may take its columns from it.
         self.put_schemas();
@@ -211,6 +202,8 @@ impl Planner<'_> {
         // A view waits for the first snapshot of a capture source that exists already.
         self.put_connectors(true);
         self.put_definitions();
+        self.remove_definitions(Time::Last);
+        self.remove_topics(Time::Last);
         self.put_connectors(false);
         self.put_alerts();
         let is_recorded = self.applied.previous.is_none() && self.applied.manifest == *self.wanted;
@@ -229,6 +222,28 @@ impl Planner<'_> {
         if self.cluster.lacks_workers && self.wanted.definitions.iter().any(Defined::is_job) {
             self.plan.notes.push(NO_WORKER.to_owned());
         }
+    }
+
+    /// What a replacement does to a definition. `None` if none carries it over.
+    fn effect(&self, name: &str) -> Option<ReplaceEffect> {
+        self.groups.iter().find_map(|it| it.effect(name))
+    }
+
+    /// True if the plan deletes a topic, or a switch empties it.
+    fn empties(&self, topic: &str) -> bool {
+        let mut replaced = self
+            .groups
+            .iter()
+            .flat_map(|it| it.effects.iter().flatten());
+        self.deleted.contains(topic) || replaced.any(|it| it.renewed.as_deref() == Some(topic))
+    }
+
+    /// The old versions that serve until a switch, and the removed definitions that they read.
+    fn serving(&self) -> impl Iterator<Item = &Defined> {
+        self.groups.iter().flat_map(|group| {
+            let olds = (group.carried()).filter_map(|it| find(&self.cluster.definitions, &it.name));
+            olds.chain(&group.retired)
+        })
     }
 
     /// Adds a step, and returns its details.

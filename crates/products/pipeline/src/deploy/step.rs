@@ -4,7 +4,7 @@ use std::fmt;
 
 use mainstem_client::{ConfigChange, NewTopic};
 use mainstem_monitor::alerts::RuleDefinition;
-use mainstem_sql::Defined;
+use mainstem_sql::{Defined, Replaced};
 use serde::Serialize;
 
 use super::manifest::{Properties, SchemaSpec};
@@ -47,8 +47,8 @@ pub(super) enum Operation {
     PutSchema(SchemaSpec),
     DeleteSubject,
     Define(Box<Defined>),
-    /// Replaces a definition and its readers. The list has those whose statements have changed.
-    Redefine(Vec<Defined>),
+    /// Gives a definition a new version while the old one serves. The first step of a switch does that for all of them.
+    Redefine(Box<Defined>, Option<Switch>),
     /// Gives a source more columns, and lets its readers go on. See `Observed::extended` for the flag.
     Extend(Box<Defined>, bool),
     /// Removes a definition if it exists, and then its job's state.
@@ -57,6 +57,27 @@ pub(super) enum Operation {
     DeleteConnector,
     PutAlert(Box<RuleDefinition>),
     DeleteAlert,
+}
+
+/// A replacement of several definitions at once.
+#[derive(Clone, Debug)]
+pub(super) struct Switch {
+    /// Those whose statements have changed.
+    pub(super) changed: Vec<Defined>,
+    pub(super) planned: Vec<Replaced>,
+}
+
+impl Step {
+    /// The topics that it deletes, also to create them again.
+    pub(super) fn deleted_topics(&self) -> Vec<&str> {
+        match &self.operation {
+            Operation::DeleteTopic => vec![&self.name],
+            Operation::Redefine(_, Some(switch)) => {
+                Vec::from_iter(switch.planned.iter().filter_map(|it| it.renewed.as_deref()))
+            }
+            _ => Vec::new(),
+        }
+    }
 }
 
 impl fmt::Display for Step {

@@ -2,7 +2,6 @@
 
 mod execute;
 mod observe;
-mod replace;
 mod review;
 mod sample;
 mod store;
@@ -97,7 +96,6 @@ impl DeployTarget {
             .await?;
         let mut plan = Plan::new(Goal::Apply, &manifest, &observed);
         let connectors = self.review(&mut plan, &observed.directory).await?;
-        self.build_first(&mut plan, &observed).await?;
         plan.guarantees = guarantee::of_paths(pipeline, &connectors);
         plan.notes
             .extend(sample::key_findings(&self.cluster, &manifest).await?);
@@ -173,7 +171,6 @@ impl DeployTarget {
                 .during(self.review(&mut plan, &observed.directory))
                 .await?;
             check_deletions(&plan, &observed)?;
-            lease.during(self.build_first(&mut plan, &observed)).await?;
             let mut plan = accepted(plan, consent)?;
             lease.during(self.try_on_flink(&mut plan)).await?;
             let mut plan = accepted(plan, consent)?;
@@ -254,10 +251,7 @@ impl DeployTarget {
 /// A pipeline with an unreadable record may read any topic, so no plan may delete one.
 fn check_deletions(plan: &Plan, observed: &Observed) -> Result<(), DeployError> {
     let deletes = |step: &Step| {
-        matches!(
-            step.operation,
-            Operation::DeleteTopic | Operation::DeleteSubject
-        )
+        !step.deleted_topics().is_empty() || matches!(step.operation, Operation::DeleteSubject)
     };
     match plan.steps.iter().any(deletes) {
         true => store::check_readable(observed.pipelines.values()),

@@ -154,11 +154,27 @@ pub(crate) fn plan(
     before: &Catalog,
     readers: Readers,
 ) -> Result<(Vec<Step>, Catalog), SqlError> {
-    let own = BTreeSet::from_iter(affected(&roots[..1], before).into_iter().map(|it| it.0));
-    let affected = affected(roots, before);
-    let mut after = before.without(|other| affected.iter().any(|(name, _)| *name == other));
+    let roots = roots.iter().enumerate().map(|(at, root)| match at {
+        0 => (*root, readers),
+        _ => (*root, Readers::Continued),
+    });
+    let roots = Vec::from_iter(roots);
+    let names = Vec::from_iter(roots.iter().map(|it| it.0));
+    plan_in_order(&roots, &affected(&names, before), statements, before)
+}
+
+/// The same with an order of the [`affected`] definitions in which each new version comes after its inputs.
+pub(crate) fn plan_in_order(
+    roots: &[(&str, Readers)],
+    order: &[(&str, &Definition)],
+    statements: &Statements<'_>,
+    before: &Catalog,
+) -> Result<(Vec<Step>, Catalog), SqlError> {
+    let treated = treatments(roots, before);
+    let roots = Vec::from_iter(roots.iter().map(|it| it.0));
+    let mut after = before.without(|other| treated.contains_key(other));
     let mut steps: Vec<Step> = Vec::new();
-    for (other, old) in affected {
+    for &(other, old) in order {
         before.check_readable(other)?;
         let blocked = |error: SqlError| {
             SqlError::new(format!(
@@ -174,10 +190,7 @@ pub(crate) fn plan(
             let is_new = step.query.is_some() && step.result() == step.renewed();
             is_new && old.reads.iter().any(|it| before.topic_of(it) == topic)
         };
-        let readers = match own.contains(other) {
-            true => readers,
-            false => Readers::Continued,
-        };
+        let readers = treated[other];
         let kept = (readers != Readers::Rebuilt && !steps.iter().any(starts_over))
             .then(|| continued((other, old), (before, &after), readers));
         let (job, catalogs) = ((other, old), (before, &after));
@@ -223,6 +236,17 @@ pub(crate) fn plan(
         });
     }
     Ok((steps, after))
+}
+
+/// What happens to each affected definition. If several roots affect it, the one that changes most decides.
+fn treatments<'a>(roots: &[(&str, Readers)], catalog: &'a Catalog) -> BTreeMap<&'a str, Readers> {
+    let mut treated = BTreeMap::new();
+    for readers in [Readers::Extended, Readers::Continued, Readers::Rebuilt] {
+        let own = roots.iter().filter(|it| it.1 == readers).map(|it| it.0);
+        let all = affected(&Vec::from_iter(own), catalog);
+        treated.extend(all.into_iter().map(|(name, _)| (name, readers)));
+    }
+    treated
 }
 
 fn keep_connection(new: &mut Definition, old: &Definition) {

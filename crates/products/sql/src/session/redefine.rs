@@ -1,20 +1,31 @@
-//! Replacements for a pipeline. It has planned the changes and got consent itself, and can change a definition together with its readers.
+//! Replacements for a pipeline. It shows their effects and gets consent itself, and can change several definitions in one switch.
 
 use mainstem_dialect::computed::parse;
 use mainstem_rows::schema::Fallback;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{ObjectKind, ReplaceConsent, Statement};
 
-use super::beside::Initiator;
+use super::beside::{Initiator, gaps};
 use super::declared::unplaced;
 use super::keep_states::keep_states;
 use super::replace::{changed_meanwhile, check_undisturbed};
 use super::undeclared::Inferred;
 use super::{Defined, Session};
-use crate::catalog::definitions::Catalog;
 use crate::catalog::definitions::next::Phase;
+use crate::catalog::definitions::{Catalog, Definition};
 use crate::define::rebuild::{self, Readers, Step};
 use crate::jobs::traces;
+
+/// One change of a pipeline's definitions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DefinitionChange {
+    Remove(String),
+    Add(Defined),
+    /// See [`Session::extend`].
+    Extend(Defined, bool),
+    /// These get new statements, and switch together with all that depend on them.
+    Replace(Vec<Defined>),
+}
 
 /// What a replacement does to one of its definitions. A later variant does more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,51 +37,88 @@ pub enum ReplaceEffect {
     Rebuilt,
 }
 
+/// One definition of a replacement.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Replaced {
+    pub name: String,
+    pub effect: ReplaceEffect,
+    /// The topic of a view, if the switch empties it. Otherwise it gets only the rows that differ.
+    pub renewed: Option<String>,
+}
+
+impl From<&Step> for Replaced {
+    fn from(step: &Step) -> Self {
+        Self {
+            name: step.name.clone(),
+            effect: match (step.starts_over(), step.keeps_state()) {
+                (false, _) => ReplaceEffect::Continued,
+                (_, true) => ReplaceEffect::KeepsState,
+                _ => ReplaceEffect::Rebuilt,
+            },
+            renewed: step.renewed().map(str::to_owned),
+        }
+    }
+}
+
 impl Session {
-    /// The names that a replacement of `root` would cover, once the `added` definitions exist and the `removed` ones are gone. It writes nothing.
+    /// What each replacement among these changes would do, if they were made in this order. It writes nothing.
     ///
-    /// Returns none if the replacement can't be planned, involves Flink, or would wait for a paused job.
-    pub async fn replaceable(
+    /// `None` if one can't be planned, involves Flink, or would wait for a paused job.
+    pub async fn plan_changes(
         &mut self,
-        root: &str,
-        changed: &[Defined],
-        (added, removed): (&[&Defined], &[&str]),
-    ) -> Result<Vec<(String, ReplaceEffect)>, SqlError> {
-        let mut all = self.catalog().await?.without(|it| removed.contains(&it));
-        match self.add_drafts(&mut all, added).await {
-            Err(error) if error.cluster.is_some() => return Err(error),
-            Ok(trials) if trials.is_empty() => {}
-            _ => return Ok(Vec::new()),
+        changes: &[DefinitionChange],
+    ) -> Result<Option<Vec<Vec<Replaced>>>, SqlError> {
+        let (mut all, mut replacements) = (self.catalog().await?, Vec::new());
+        for change in changes {
+            let after = match change {
+                DefinitionChange::Remove(name) => Some(all.without(|it| it == name)),
+                DefinitionChange::Add(new) => match self.add_drafts(&mut all, &[new]).await {
+                    Err(error) if error.cluster.is_some() => return Err(error),
+                    trials => trials.is_ok_and(|it| it.is_empty()).then_some(all),
+                },
+                DefinitionChange::Extend(new, is_unwritten) => {
+                    extension(new, *is_unwritten, &all).map(|it| it.1)
+                }
+                DefinitionChange::Replace(changed) => match plan(changed, &all, None) {
+                    Ok((mut steps, after)) if can_switch(&steps, &all) => {
+                        keep_states(&self.connected().await?.cluster, &mut steps, &all).await?;
+                        replacements.push(steps.iter().map(Replaced::from).collect());
+                        Some(after)
+                    }
+                    _ => None,
+                },
+            };
+            let Some(after) = after else {
+                return Ok(None);
+            };
+            all = after;
         }
-        let mut steps = plan(root, changed, &all, None).unwrap_or_default();
-        let inputs = steps.iter().flat_map(|it| it.new.reads.clone());
-        let outside = inputs.filter(|input| steps.iter().all(|it| it.name != *input));
-        let is_paused = |name: &String| all.get(name).is_some_and(|it| it.is_paused);
-        let has_flink = |it: &Step| it.old.is_on_flink() || it.new.is_on_flink();
-        if all.origins(outside).iter().any(is_paused) || steps.iter().any(has_flink) {
-            return Ok(Vec::new());
-        }
-        keep_states(&self.connected().await?.cluster, &mut steps, &all).await?;
-        let treatment = |step: &Step| match (step.starts_over(), step.keeps_state()) {
-            (false, _) => ReplaceEffect::Continued,
-            (_, true) => ReplaceEffect::KeepsState,
-            _ => ReplaceEffect::Rebuilt,
-        };
-        Ok(Vec::from_iter(
-            steps.iter().map(|it| (it.name.clone(), treatment(it))),
-        ))
+        Ok(Some(replacements))
     }
 
-    /// Builds the new versions of `root` and its readers beside the old ones, and returns after the switch.
+    /// Builds the new versions beside the old ones, and returns after the switch. Fails if that would lose more than was `planned`.
     pub async fn redefine(
         &mut self,
-        root: &str,
         changed: &[Defined],
+        planned: &[Replaced],
         allows_loss: bool,
     ) -> Result<(), SqlError> {
-        let all = self.catalog().await?;
-        let mut steps = plan(root, changed, &all, None)?;
-        keep_states(&self.connected().await?.cluster, &mut steps, &all).await?;
+        let (all, cluster) = (
+            self.catalog().await?,
+            self.connected().await?.cluster.clone(),
+        );
+        let mut steps = plan(changed, &all, None)?.0;
+        keep_states(&cluster, &mut steps, &all).await?;
+        let root = steps[0].name.clone();
+        let is_planned = |now: Replaced| {
+            let mut own = planned.iter().filter(|it| it.name == now.name);
+            own.any(|it| now.effect <= it.effect && now.renewed == it.renewed)
+        };
+        if !steps.iter().map(Replaced::from).all(is_planned)
+            && !gaps(&cluster, &steps, &all).await?.is_empty()
+        {
+            return Err(changed_meanwhile(&root));
+        }
         let initiator = Initiator::Pipeline(match allows_loss {
             true => ReplaceConsent::Force,
             false => ReplaceConsent::Confirmed,
@@ -80,8 +128,7 @@ impl Session {
             .filter(|it| it.query.is_some() && !it.keeps_state());
         let views = Vec::from_iter(views.map(|it| (it.name.clone(), it.new.dead_letters.clone())));
         let inferred = Inferred::default();
-        Box::pin(self.rebuild(root, steps, (&all, &inferred), initiator)).await?;
-        let cluster = self.connected().await?.cluster.clone();
+        Box::pin(self.rebuild(&root, steps, (&all, &inferred), initiator)).await?;
         for (name, topic) in views {
             if let count @ 1.. = traces::waiting_letters(&cluster, &name, &topic).await? {
                 let warning =
@@ -104,7 +151,7 @@ impl Session {
     /// Gives such a source its new columns.
     pub async fn extend(&mut self, new: &Defined, is_unwritten: bool) -> Result<(), SqlError> {
         let all = self.catalog().await?;
-        let steps =
+        let (steps, _) =
             extension(new, is_unwritten, &all).ok_or_else(|| changed_meanwhile(&new.name))?;
         let (inferred, initiator) = (
             Inferred::default(),
@@ -130,7 +177,7 @@ impl Session {
 }
 
 /// The steps that give a source more columns. `None` if one of them would rebuild something, or leave rows without their values.
-fn extension(new: &Defined, is_unwritten: bool, all: &Catalog) -> Option<Vec<Step>> {
+fn extension(new: &Defined, is_unwritten: bool, all: &Catalog) -> Option<(Vec<Step>, Catalog)> {
     let (old, rows) = (all.get(&new.name)?.schema.as_ref()?, new.schema.as_ref()?);
     if new.is_job() || !old.only_gains(rows) {
         return None;
@@ -146,25 +193,34 @@ fn extension(new: &Defined, is_unwritten: bool, all: &Catalog) -> Option<Vec<Ste
     } else {
         Readers::Continued
     };
-    let steps = plan(&new.name, std::slice::from_ref(new), all, Some(readers)).ok()?;
+    let (steps, after) = plan(std::slice::from_ref(new), all, Some(readers)).ok()?;
     let misses_values = |it: &Step| {
         !are_null && it.old.kind() == ObjectKind::Sink && it.old.reads.contains(&new.name)
     };
     steps
         .iter()
         .all(|it| !it.starts_over() && !misses_values(it))
-        .then_some(steps)
+        .then_some((steps, after))
 }
 
-/// Without `readers`, the new statement of the root decides.
+/// False if the new versions would wait for a person, or for Flink.
+fn can_switch(steps: &[Step], all: &Catalog) -> bool {
+    let inputs = steps.iter().flat_map(|it| it.new.reads.clone());
+    let outside = inputs.filter(|input| steps.iter().all(|it| it.name != *input));
+    let is_paused = |name: &String| all.get(name).is_some_and(|it| it.is_paused);
+    let has_flink = |it: &Step| it.old.is_on_flink() || it.new.is_on_flink();
+    !all.origins(outside).iter().any(is_paused) && !steps.iter().any(has_flink)
+}
+
+/// Without `readers`, each new statement decides for its own.
 fn plan(
-    root: &str,
     changed: &[Defined],
     all: &Catalog,
     readers: Option<Readers>,
-) -> Result<Vec<Step>, SqlError> {
-    check_undisturbed(root, all)?;
-    let mut statements = Vec::new();
+) -> Result<(Vec<Step>, Catalog), SqlError> {
+    let names = Vec::from_iter(changed.iter().map(|it| &*it.name));
+    check_undisturbed(&names, all)?;
+    let (mut statements, mut roots) = (Vec::new(), Vec::new());
     for new in changed {
         let statement = match new.schema.clone().filter(|_| !new.is_job()) {
             Some(schema) => {
@@ -173,13 +229,40 @@ fn plan(
             }
             None => parse(&new.text)?.pop().map(|it| it.statement),
         };
-        statements.extend(statement.map(|it| (new, it)));
+        let (statement, old) =
+            (statement.zip(all.get(&new.name))).ok_or_else(|| changed_meanwhile(&new.name))?;
+        roots.push((
+            &*new.name,
+            readers.unwrap_or(Readers::after(&statement, old)),
+        ));
+        statements.push((new, statement));
     }
-    let own = statements
-        .iter()
-        .find(|it| it.0.name == root)
-        .zip(all.get(root));
-    let own = own.map_or(Readers::Rebuilt, |((_, new), old)| Readers::after(new, old));
     let statements = (statements.iter()).map(|(new, it)| (&*new.name, (it, &*new.text)));
-    Ok(rebuild::plan(&[root], &statements.collect(), all, readers.unwrap_or(own))?.0)
+    let order = inputs_first(rebuild::affected(&names, all), changed, all);
+    rebuild::plan_in_order(&roots, &order, &statements.collect(), all)
+}
+
+/// A new statement may read a view that was created later.
+fn inputs_first<'a>(
+    mut left: Vec<(&'a str, &'a Definition)>,
+    changed: &[Defined],
+    all: &Catalog,
+) -> Vec<(&'a str, &'a Definition)> {
+    let mut ordered = Vec::new();
+    while !left.is_empty() {
+        let is_ready = |(name, old): &(&str, &Definition)| {
+            let inputs = match changed.iter().find(|it| it.name == *name) {
+                Some(new) => Vec::from_iter(new.uses()),
+                None => Vec::from_iter(old.uses()),
+            };
+            let fills_topic = |other: &str, it: &Definition| {
+                !old.is_job() && it.is_job() && all.topic_of(other) == all.topic_of(name)
+            };
+            !(left.iter()).any(|(other, it)| inputs.contains(other) || fills_topic(other, it))
+        };
+        // In a cycle, the planner names the input that it lacks.
+        let next = left.iter().position(is_ready).unwrap_or(0);
+        ordered.push(left.remove(next));
+    }
+    ordered
 }

@@ -2,6 +2,8 @@
 //!
 //! Invariant: it deletes nothing. New versions are built [beside](super::beside) the old ones, which serve until the switch.
 
+use std::collections::BTreeMap;
+
 use mainstem_access::{Operation, Permissions};
 use mainstem_client::Cluster;
 use mainstem_dialect::meaning::syntax_warnings;
@@ -86,7 +88,7 @@ impl Session {
             let done = self.await_new_version(&name.text).await?;
             return Ok(Some(StatementResult::Done(done)));
         }
-        check_undisturbed(&name.text, &all)?;
+        check_undisturbed(&[&name.text], &all)?;
         let inferred = self.infer(inputs, &shown).await?;
         let new = (&*name.text, (&statement, &*create.text));
         let readers = Readers::after(&statement, old);
@@ -411,8 +413,8 @@ pub(super) async fn changed_settings(
 }
 
 /// Fails if another replacement changes what this one does, or is about to read it.
-pub(super) fn check_undisturbed(name: &str, catalog: &Catalog) -> Result<(), SqlError> {
-    let affected = affected(&[name], catalog).into_iter();
+pub(super) fn check_undisturbed(roots: &[&str], catalog: &Catalog) -> Result<(), SqlError> {
+    let affected = affected(roots, catalog).into_iter();
     catalog.check_settled(
         affected.flat_map(|(name, _)| catalog.readers(name).into_iter().chain([name])),
     )
@@ -424,12 +426,13 @@ pub(super) fn check_inputs_unchanged(
     steps: &[Step],
     (planned, catalog): (&Catalog, &Catalog),
 ) -> Result<(), SqlError> {
-    let others = steps.iter().filter(|it| it.old.is_inferred());
-    let roots = Vec::from_iter([name].into_iter().chain(others.map(|it| &*it.name)));
-    check_unchanged(&roots, steps, catalog)?;
-    for root in roots {
-        check_undisturbed(root, catalog)?;
+    let names = Vec::from_iter(steps.iter().map(|it| &*it.name));
+    let now = affected(&names, catalog).into_iter();
+    let now = BTreeMap::from_iter(now.map(|(name, found)| (name, found.run())));
+    if now != BTreeMap::from_iter(steps.iter().map(|it| (&*it.name, it.old.run()))) {
+        return Err(changed_meanwhile(name));
     }
+    check_undisturbed(&names, catalog)?;
     let used = steps.iter().flat_map(|step| step.new.uses());
     let mut kept = used.filter(|used| steps.iter().all(|step| step.name != *used));
     catalog.check_settled(kept.clone())?;
@@ -437,16 +440,6 @@ pub(super) fn check_inputs_unchanged(
     match kept.all(|used| number_in(planned, used) == number_in(catalog, used)) {
         true => Ok(()),
         false => Err(changed_meanwhile(name)),
-    }
-}
-
-fn check_unchanged(roots: &[&str], steps: &[Step], catalog: &Catalog) -> Result<(), SqlError> {
-    let now = affected(roots, catalog)
-        .into_iter()
-        .map(|(_, found)| found.run());
-    match now.eq(steps.iter().map(|step| step.old.run())) {
-        true => Ok(()),
-        false => Err(changed_meanwhile(roots[0])),
     }
 }
 

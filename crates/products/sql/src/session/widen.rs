@@ -71,7 +71,7 @@ impl Session {
             if let Some(error) = refusal.filter(|_| began.elapsed() > WIDENING_WAIT_MAX) {
                 return Err(error);
             }
-            let started = match check_undisturbed(name, &all) {
+            let started = match check_undisturbed(&[name], &all) {
                 Ok(()) => {
                     for (column, wider) in rows.columns.iter_mut().zip(&wide.columns) {
                         column.column_type = wider.column_type.clone();

@@ -8,9 +8,6 @@ pub struct PlanBlocker {
     pub cause: String,
     /// The way that needs no consent.
     pub remedy: String,
-    /// The job, if the blocker holds only when that job starts over.
-    #[serde(skip)]
-    pub(super) restarted: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

@@ -1,16 +1,17 @@
-//! Steps for SQL definitions. A definition never changes in place: it is removed and created again, with everything that depends on it.
+//! Steps for SQL definitions. One that changes is [replaced](super::replacements), or else removed and created again, with everything that depends on it.
 //!
-//! Only a function does, and a source that gains columns, so that their jobs keep their positions.
+//! A function changes in place, and so does a source that gains columns, so that their jobs keep their positions.
 
 use std::collections::BTreeSet;
 
-use mainstem_sql::{Defined, ObjectKind, hide_passwords};
+use mainstem_sql::{Defined, ObjectKind, ReplaceEffect, hide_passwords};
 
+use super::replacements::{Group, Stage, changed};
 use super::sinks::needs_refill;
-use super::{Goal, Planner, Risk};
+use super::{Goal, Planner, Risk, Time};
 use crate::deploy::manifest::{Applied, Manifest, ResourceKind, find, label, noun, result_topic};
 use crate::deploy::observed::Observed;
-use crate::deploy::step::{Action, Operation};
+use crate::deploy::step::{Action, Operation, Switch};
 
 /// An `INSERT` has no name in the files. One that runs keeps its name, so removing another one doesn't restart it.
 pub(super) fn name_inserts(wanted: &Manifest, applied: &Applied, cluster: &Observed) -> Manifest {
@@ -65,11 +66,15 @@ pub(super) fn fresh<'a>(wanted: &'a Manifest, cluster: &Observed) -> BTreeSet<&'
 }
 
 impl Planner<'_> {
-    pub(super) fn remove_definitions(&mut self) {
+    pub(super) fn remove_definitions(&mut self, time: Time) {
         let existing = &self.cluster.definitions;
         for old in existing.iter().rev() {
             let changes = old.is_function() && find(&self.wanted.definitions, &old.name).is_some();
             if !self.owns(ResourceKind::Definition, &old.name) || self.keeps(&old.name) || changes {
+                continue;
+            }
+            let is_serving = self.serving().any(|it| it.name == old.name);
+            if is_serving != (time == Time::Last) {
                 continue;
             }
             if old.is_database() && !self.may_drop_database(old) {
@@ -92,10 +97,12 @@ impl Planner<'_> {
                     );
                 }
             }
-            self.step(Action::Delete, noun(old), &old.name, Operation::Undefine);
+            if self.effect(&old.name).is_none() {
+                self.step(Action::Delete, noun(old), &old.name, Operation::Undefine);
+            }
         }
         // A new job would continue from the state that an interrupted removal has left.
-        for job in &self.cluster.job_states {
+        for job in (self.cluster.job_states.iter()).filter(|_| time == Time::First) {
             let is_ours =
                 self.owns(ResourceKind::Definition, job) || self.fresh.contains(job.as_str());
             if is_ours && find(existing, job).is_none() {
@@ -129,23 +136,13 @@ impl Planner<'_> {
             let old = find(&self.cluster.definitions, &new.name);
             if old.is_some() && !self.owns(ResourceKind::Definition, &new.name) {
                 self.adopt(noun(new), &new.name, self.keeps(&new.name));
+            } else if let Some(group) = self.groups.iter().copied().find(|it| it.has(new)) {
+                // By then, all that the group reads exists.
+                if self.wanted.definitions.iter().rfind(|it| group.has(it)) == Some(new) {
+                    self.put_group(group);
+                }
             } else if !self.keeps(&new.name) {
-                self.check_inputs(new);
-                self.check_replay(new);
-                let details = old
-                    .map(|old| self.differences(old, new))
-                    .unwrap_or_default();
-                let changes = old.is_some() && new.is_function();
-                *self.step(
-                    if changes {
-                        Action::Change
-                    } else {
-                        Action::Create
-                    },
-                    noun(new),
-                    &new.name,
-                    Operation::Define(Box::new(new.clone())),
-                ) = details;
+                self.define(new);
             } else if let Some((_, is_unwritten)) =
                 self.cluster.extended.iter().find(|it| it.0 == new.name)
             {
@@ -153,6 +150,71 @@ impl Planner<'_> {
                 self.step(Action::Change, noun(new), &new.name, operation)
                     .push("it gains columns, and its readers keep their state".to_owned());
             }
+        }
+    }
+
+    fn define(&mut self, new: &Defined) {
+        let old = find(&self.cluster.definitions, &new.name);
+        if old.is_some() && new.kind == ObjectKind::View {
+            let note = format!(
+                "{} is empty or incomplete until it has caught up",
+                label(new)
+            );
+            self.plan.notes.push(note);
+        }
+        let action = match old.is_some() && new.is_function() {
+            true => Action::Change,
+            false => Action::Create,
+        };
+        self.put_fresh(new, action, Operation::Define(Box::new(new.clone())));
+    }
+
+    /// Adds the step for a definition that starts over, and returns its details.
+    fn put_fresh(
+        &mut self,
+        new: &Defined,
+        action: Action,
+        operation: Operation,
+    ) -> &mut Vec<String> {
+        self.check_inputs(new);
+        self.check_replay(new);
+        let old = find(&self.cluster.definitions, &new.name);
+        let differences = old.map(|old| self.differences(old, new));
+        let details = self.step(action, noun(new), &new.name, operation);
+        details.extend(differences.into_iter().flatten());
+        details
+    }
+
+    fn put_group(&mut self, group: &Group) {
+        let mut effects = group.effects.iter().cloned();
+        for stage in &group.stages {
+            match stage {
+                Stage::Define(new) => self.define(new),
+                Stage::Replace(all) => {
+                    let changed = changed(all, self.cluster);
+                    let mut switch = effects.next().map(|planned| Switch { changed, planned });
+                    all.iter().for_each(|new| self.replace(new, switch.take()));
+                }
+            }
+        }
+    }
+
+    fn replace(&mut self, new: &Defined, switch: Option<Switch>) {
+        let effect = self.effect(&new.name);
+        if effect == Some(ReplaceEffect::KeepsState) {
+            let note = format!(
+                "{} keeps its state, and pauses until the switch",
+                label(new)
+            );
+            self.plan.notes.push(note);
+        }
+        let operation = Operation::Redefine(Box::new(new.clone()), switch);
+        let details = self.put_fresh(new, Action::Change, operation);
+        if new.kind == ObjectKind::View {
+            details.push(match effect {
+                Some(ReplaceEffect::Continued) => "it continues with its state".to_owned(),
+                _ => "the old version serves until the new one has caught up".to_owned(),
+            });
         }
     }
 

@@ -41,11 +41,9 @@ impl<'a> Planner<'a> {
 
     /// Two teams that start from one template have the same name. The second must not remove the work of the first.
     pub(super) fn check_handover(&mut self) {
-        let deletes = self
-            .plan
-            .steps
-            .iter()
-            .any(|step| step.action == Action::Delete);
+        let deletes = (self.plan.steps.iter()).any(|step| {
+            step.action == Action::Delete || matches!(step.operation, Operation::Redefine(..))
+        });
         if let Some(owner) = &self.applied.manifest.owner
             && self.wanted.owner.as_ref() != Some(owner)
             && self.goal == Goal::Apply

@@ -4,49 +4,35 @@ use std::collections::BTreeSet;
 
 use mainstem_sql::{Defined, ObjectKind, ReplaceEffect, TopicSchema};
 
-use super::{Plan, Planner, Risk};
+use super::{Planner, Risk};
 use crate::deploy::manifest::{ResourceKind, find, label, result_topic};
 use crate::deploy::writer::Output;
 
 const NEW_VIEW: &str = "keep the view and add the new query under another name";
 
-impl Plan {
-    /// Removes the blockers that hold only if a job starts over.
-    pub(in crate::deploy) fn treat(&mut self, job: &Defined, treatment: ReplaceEffect) {
-        if treatment == ReplaceEffect::Rebuilt {
-            return;
-        }
-        self.blockers
-            .retain(|it| it.restarted.as_ref() != Some(&job.name));
-        if treatment == ReplaceEffect::KeepsState {
-            self.notes.push(format!(
-                "{} keeps its state, and pauses until the switch",
-                label(job)
-            ));
-        }
-    }
-}
-
 impl<'a> Planner<'a> {
-    /// A fresh view starts with an empty topic, or its rows would be there twice.
+    /// A fresh view starts with an empty topic, or its rows would be there twice. A switch exchanges the rows itself.
     pub(super) fn remove_old_results(&mut self) {
         for view in &self.wanted.definitions {
             let Some(name) = result_topic(view).filter(|_| !self.keeps(&view.name)) else {
                 continue;
             };
-            let Some(topic) = self.cluster.topics.get(name) else {
-                continue;
-            };
-            self.delete_topic(name)
-                .push(format!("{} fills it again", label(view)));
-            if self.has_results(view)
+            let (topic, effect) = (self.cluster.topics.get(name), self.effect(&view.name));
+            match (topic, effect) {
+                (None, None) => continue,
+                (Some(_), None) => self
+                    .delete_topic(name)
+                    .push(format!("{} fills it again", label(view))),
+                (_, Some(_)) => self.protect_readers(name),
+            }
+            if self.starts_over(view)
+                && self.has_results(view)
                 && let Some(gap) = self.gap_before(view)
             {
                 let cause = format!("{} can't be rebuilt in full: {gap}", label(view));
-                self.plan
-                    .object_to_restart(&view.name, Risk::DataLoss, cause, NEW_VIEW);
+                self.plan.object(Risk::DataLoss, cause, NEW_VIEW);
             }
-            if !topic.has_records {
+            if !topic.is_some_and(|it| it.has_records) || !self.empties(name) {
                 continue;
             }
             if self.earlier().all(|old| result_topic(old) != Some(name)) {
@@ -68,8 +54,19 @@ impl<'a> Planner<'a> {
         }
     }
 
+    /// True if a fresh job reads its inputs from their start.
+    pub(super) fn starts_over(&self, job: &Defined) -> bool {
+        self.effect(&job.name)
+            .is_none_or(|it| it == ReplaceEffect::Rebuilt)
+    }
+
     /// State counts, too: an open window isn't in the topic yet.
     fn has_results(&self, view: &Defined) -> bool {
+        // A replacement may move it to another topic.
+        let old = find(&self.cluster.definitions, &view.name);
+        let view = old
+            .filter(|_| self.effect(&view.name).is_some())
+            .unwrap_or(view);
         let topic = view.topic().and_then(|name| self.cluster.topics.get(name));
         topic.is_some_and(|topic| topic.has_records || self.cluster.job_states.contains(&view.name))
     }

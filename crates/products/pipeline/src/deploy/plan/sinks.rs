@@ -13,6 +13,9 @@ impl Planner<'_> {
     /// A sink stores its position next to its table, under its own name and for one topic.
     pub(super) fn check_sink(&mut self, sink: &Defined) {
         self.check_table_is_free(sink);
+        if !self.starts_over(sink) {
+            return;
+        }
         let table = Output::of_sink(sink);
         let Some(old) = self
             .earlier()
@@ -34,8 +37,10 @@ impl Planner<'_> {
             return;
         };
         let is_replaced = before.topic != after.topic
-            || self.deleted.contains(&after.topic)
+            || self.empties(&after.topic)
             || !self.cluster.topics.contains_key(&after.topic);
+        let has_other_types =
+            !before.has_room_for(after) || before.changed_types(after).next().is_some();
         let name = label(sink);
         if old.name != sink.name {
             self.plan.object(
@@ -46,7 +51,7 @@ impl Planner<'_> {
                 ),
                 format!("keep the name, or {NEW_TABLE}"),
             );
-        } else if !before.has_room_for(after) || before.changed_types(after).next().is_some() {
+        } else if has_other_types && self.effect(&sink.name).is_none() {
             // A new sink doesn't know which columns the old one has made, so it widens none.
             self.plan.object(
                 Risk::Conflict,
@@ -64,8 +69,7 @@ impl Planner<'_> {
                 Some("file") => "give the sink a new \"path\"".to_owned(),
                 _ => NEW_TABLE.to_owned(),
             };
-            self.plan.object_to_restart(
-                &sink.name,
+            self.plan.object(
                 Risk::Conflict,
                 format!("the table of {name} has the old rows of {}", before.topic),
                 remedy,
@@ -84,8 +88,7 @@ impl Planner<'_> {
                 "{name} would delete all rows of its table, even those that it didn't write"
             ),
         };
-        self.plan
-            .object_to_restart(&sink.name, Risk::DataLoss, cause, NEW_TABLE);
+        self.plan.object(Risk::DataLoss, cause, NEW_TABLE);
     }
 
     /// SQL refuses a second sink for a table, but only in the middle of the apply.

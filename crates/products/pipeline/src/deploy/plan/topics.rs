@@ -2,19 +2,22 @@
 
 use mainstem_client::{ConfigChange, NewTopic};
 
-use super::{Goal, Planner, Risk};
+use super::{Goal, Planner, Risk, Time};
 use crate::deploy::manifest::{Manifest, ResourceKind, TopicSpec};
 use crate::deploy::observed::ObservedTopic;
 use crate::deploy::step::{Action, Operation};
 
 impl Planner<'_> {
-    pub(super) fn remove_topics(&mut self) {
+    pub(super) fn remove_topics(&mut self, time: Time) {
         let wanted = self.wanted.resources();
         for name in self.applied.claimed(ResourceKind::Topic) {
             let Some(topic) = self.cluster.topics.get(name) else {
                 continue;
             };
-            if wanted.contains(&ResourceKind::Topic.named(name)) {
+            let is_serving = self.serving().any(|it| it.topic() == Some(name));
+            if wanted.contains(&ResourceKind::Topic.named(name))
+                || is_serving != (time == Time::Last)
+            {
                 continue;
             }
             if self.goal == Goal::Delete {
@@ -36,7 +39,7 @@ impl Planner<'_> {
                 );
             }
         }
-        if self.goal == Goal::DeleteWithData {
+        if self.goal == Goal::DeleteWithData && time == Time::First {
             for name in self.applied.manifests().flat_map(Manifest::side_topics) {
                 if self.cluster.topics.contains_key(&name) && !self.deleted.contains(&name) {
                     self.delete_topic(&name);

@@ -1,5 +1,7 @@
 //! Sends the requests of one step.
 
+use std::path::PathBuf;
+
 use mainstem_monitor::alerts::RuleStore;
 use mainstem_sql::Session;
 use reqwest::Method;
@@ -9,8 +11,9 @@ use tokio::time::{Instant, sleep};
 use super::DeployTarget;
 use crate::deploy::error::DeployError;
 use crate::deploy::limits::{GLANCE, SETTLE};
+use crate::deploy::manifest::{Applied, ResourceKind};
 use crate::deploy::plan::Consent;
-use crate::deploy::step::{Operation, Step};
+use crate::deploy::step::{Operation, Step, Switch};
 
 impl DeployTarget {
     pub(super) async fn execute(
@@ -21,7 +24,7 @@ impl DeployTarget {
     ) -> Result<(), DeployError> {
         let (cluster, name) = (&self.cluster, step.name.as_str());
         match &step.operation {
-            Operation::Record => {}
+            Operation::Record | Operation::Redefine(_, None) => {}
             Operation::CreateTopic(topic) => {
                 cluster.create_topic(topic, false).await?;
                 self.await_topic(name, true).await?;
@@ -44,8 +47,8 @@ impl DeployTarget {
                 self.registry()?.delete(name, None, false).await?;
             }
             Operation::Define(definition) => session.define(definition).await?,
-            Operation::Redefine(changed) => {
-                let replaced = session.redefine(name, changed, consent.data_loss).await;
+            Operation::Redefine(_, Some(Switch { changed, planned })) => {
+                let replaced = session.redefine(changed, planned, consent.data_loss).await;
                 replaced.map_err(|error| match error.confirmed {
                     Some(_) => DeployError::Shortfall(error.message),
                     None => error.into(),
@@ -79,6 +82,14 @@ impl DeployTarget {
             Operation::DeleteAlert => RuleStore::create(cluster).await?.delete_rule(name).await?,
         }
         Ok(())
+    }
+
+    /// Ends the replacements that an interrupted apply has left.
+    pub(super) async fn end_replacements(&self, applied: &Applied) -> Result<(), DeployError> {
+        let names = applied.claimed(ResourceKind::Definition);
+        let names = Vec::from_iter(names.filter(|_| applied.previous.is_some()));
+        let mut session = self.session(PathBuf::new());
+        Ok(Box::pin(session.end_replacements(&names)).await?)
     }
 
     /// Brokers of Apache Kafka learn of a change a moment after the controller has confirmed it.

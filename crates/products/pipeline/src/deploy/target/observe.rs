@@ -20,6 +20,7 @@ use crate::deploy::manifest::{
     Applied, Manifest, Properties, ResourceKind, SchemaSpec, find, subject,
 };
 use crate::deploy::observed::{Observed, ObservedSubject, ObservedTopic};
+use crate::deploy::plan::Group;
 
 /// See [`Observed::extended`].
 async fn extended(
@@ -46,6 +47,23 @@ async fn extended(
         if session.can_extend(new, is_unwritten).await? {
             found.push((new.name.clone(), is_unwritten));
         }
+    }
+    Ok(found)
+}
+
+/// See [`Observed::groups`].
+async fn replaceable(
+    session: &mut Session,
+    wanted: &Manifest,
+    observed: &Observed,
+) -> Result<Vec<Group>, DeployError> {
+    let mut found = Vec::new();
+    for mut group in Group::all(wanted, observed) {
+        let planned = session
+            .plan_changes(&group.changes(wanted, observed))
+            .await?;
+        group.effects = planned.unwrap_or_default();
+        found.extend(group.is_covered().then_some(group));
     }
     Ok(found)
 }
@@ -119,6 +137,7 @@ impl DeployTarget {
                 .any(|found| found.group == WORKERS && found.state != "Empty");
         let names: Vec<_> = groups.into_iter().map(|found| found.group).collect();
         self.add_groups(&names, &mut observed).await?;
+        observed.groups = Box::pin(replaceable(&mut session, wanted, &observed)).await?;
         Ok(observed)
     }
 

@@ -13,7 +13,7 @@ use super::DeployTarget;
 use crate::deploy::error::DeployError;
 use crate::deploy::guarantee::Guarantee;
 use crate::deploy::plan::{Plan, Risk};
-use crate::deploy::step::Operation;
+use crate::deploy::step::{Operation, Step};
 
 /// The bit for DELETE among the authorized operations of a topic (KIP-430).
 const MAY_DELETE: i32 = 1 << 6;
@@ -76,9 +76,8 @@ impl DeployTarget {
 
     /// A refused deletion would stop the plan after it has removed the topic's jobs and their states.
     pub(super) async fn review_deletions(&self, plan: &mut Plan) -> Result<(), DeployError> {
-        let steps = plan.steps.iter();
-        let deleted = steps.filter(|it| matches!(it.operation, Operation::DeleteTopic));
-        let deleted = Vec::from_iter(deleted.map(|it| it.name.clone()));
+        let deleted = plan.steps.iter().flat_map(Step::deleted_topics);
+        let deleted = Vec::from_iter(deleted.map(str::to_owned));
         if deleted.is_empty() {
             return Ok(());
         }
@@ -111,6 +110,10 @@ impl DeployTarget {
                 Operation::Undefine => removed.push(step.name.as_str()),
                 Operation::DeleteTopic => deletes = true,
                 Operation::Define(definition) => new.push(&**definition),
+                Operation::Redefine(definition, _) => {
+                    removed.push(&definition.name);
+                    new.push(definition);
+                }
                 _ => {}
             }
         }

@@ -136,7 +136,7 @@ impl Observed {
         let name = step.name.clone();
         match step.operation.clone() {
             Operation::Record => {}
-            Operation::Redefine(_) | Operation::Extend(..) => {
+            Operation::Redefine(..) | Operation::Extend(..) => {
                 panic!("only a real cluster can tell what it replaces")
             }
             Operation::CreateTopic(new) => {
