@@ -182,7 +182,8 @@ def test_the_api_refuses_what_a_statement_would_undo(postgres, node):
     node.sql(f"{source(postgres)}; CREATE SINK copy FROM shop WITH (connector = 'sqlite', path = '{DIR / 'owned.db'}')")
     for name, change, drop in [("shop", "CREATE OR REPLACE SOURCE shop", "DROP SOURCE shop"), ("copy", "CREATE SINK copy", "DROP SINK copy")]:
         config, option = node.call("GET", f"/connectors/{name}/config"), {"errors.log.enable": "true"}
-        for method, path, body, statement in [("PUT", "/config", config | option, change), ("PATCH", "/config", option, change), ("DELETE", "", None, drop)]:
+        changes = [("PUT", "/config", config | option, change), ("PATCH", "/config", option, change)]
+        for method, path, body, statement in [*changes, ("DELETE", "", None, drop), ("DELETE", "/offsets", None, drop), ("PUT", "/stop", None, f"PAUSE {name}")]:
             response = requests.request(method, f"{node.url}/connectors/{name}{path}", json=body, timeout=120)
             assert (response.status_code, statement in response.json()["message"]) == (400, True), response.text
         assert node.call("GET", f"/connectors/{name}/config") == config
@@ -205,7 +206,7 @@ def test_a_lake_applies_compacted_deletes_and_reports_a_dropped_table(postgres, 
     node.sql(f"{source(postgres)}; {create}")
     eventually("the lake", lambda: node.refusal("reconcile", "lake"), "")
 
-    node.stop("lake")
+    node.sql("PAUSE lake")
     node.run("topic", "alter", "shop.orders", "-o", "min.compaction.lag.ms=0", "-o", "segment.ms=1", "-o", "min.cleanable.dirty.ratio=0")
     postgres.sql("DELETE FROM orders WHERE id = 1")
     wait("the tombstone", lambda: any(record.value() is None for record in node.read("shop.orders")))
@@ -219,7 +220,7 @@ def test_a_lake_applies_compacted_deletes_and_reports_a_dropped_table(postgres, 
 
     wait("compaction", has_only_the_tombstone, pause=0.5)
     node.run("topic", "alter", "shop.orders", "--unset", "segment.ms")
-    node.resume("lake")
+    node.sql("RESUME lake")
     eventually("the delete", lambda: node.refusal("reconcile", "lake"), "", seconds=60)
     assert "tombstone" not in node.sql("SHOW JOBS")
 

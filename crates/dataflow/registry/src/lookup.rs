@@ -106,21 +106,19 @@ impl Registry {
         })
     }
 
-    /// The id of a schema that the subject has or had, as long as it is only soft-deleted.
-    pub fn known_id<'a>(
-        &'a self,
-        subject: &'a str,
-        schema: &'a Schema,
-    ) -> BoxFuture<'a, Result<Option<i32>, RegistryError>> {
+    /// Soft-deletes a subject, if it has versions. Records with their ids stay readable.
+    pub fn delete<'a>(&'a self, subject: &'a str) -> BoxFuture<'a, Result<(), RegistryError>> {
         Box::pin(async move {
-            let snapshot = self.store.refresh(Instant::now()).await?;
-            let subject = self.resolve(&snapshot.state, Operation::Write, subject)?;
-            let is_same = |id: &i32| {
-                let stored = snapshot.schema(*id);
-                stored.is_ok_and(|it| it.canonical() == schema.canonical())
+            let decide = |state: &State| {
+                let subject = self.resolve(state, Operation::Delete, subject)?;
+                decide::delete::subject(state, &subject, false)
             };
-            let mut ids = snapshot.state.versions(&subject, true).map(|it| it.id);
-            Ok(ids.find(is_same))
+            match self.store.run(decide).await {
+                Err(RegistryError::SubjectNotFound(_) | RegistryError::SubjectSoftDeleted(_)) => {
+                    Ok(())
+                }
+                deleted => deleted.map(drop),
+            }
         })
     }
 

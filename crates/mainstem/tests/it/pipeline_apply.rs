@@ -278,17 +278,14 @@ fn a_view_in_avro_can_change_its_types() {
     };
     check(apply("id"), 0, "create view v");
     check(query("INSERT INTO t VALUES (7); SELECT c FROM v"), 0, "7");
-    let done = apply("-id");
-    assert!(done.out.starts_with("change view v\n"), "{done:?}");
-    check(apply("id > 0"), 0, "delete schema v-value\nchange view v");
-    check(query("SELECT c FROM v"), 0, "true");
-    // This version has no rows, so the old one stays. It must still start, although its subject has another schema now.
+    for (column, row) in [("-id", "-7"), ("id > 0", "true")] {
+        assert_eq!(apply(column).out, "change view v\n");
+        check(query("SELECT c FROM v"), 0, row);
+    }
+    // This version has no rows, so the old one stays, and so does its schema.
     check(apply("1 / (id - 7)"), 1, "has no rows");
-    check(
-        query("RESTART v; INSERT INTO t VALUES (0); SELECT c FROM v"),
-        0,
-        "false",
-    );
+    let reader = "CREATE SOURCE r WITH (topic = 'v', format = 'avro'); SELECT c FROM r";
+    check(query(reader), 0, "true");
 }
 
 /// No version deletes `total`, which the sink would refuse without `refill`.

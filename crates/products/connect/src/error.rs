@@ -33,9 +33,7 @@ pub(crate) enum RequestError {
     NoLevel(String),
     #[error("Connector {0} already exists")]
     Exists(String),
-    #[error(
-        "Connector {name} belongs to a SQL statement, which would undo this change. Use SQL instead: {statements}"
-    )]
+    #[error("Connector {name} belongs to a SQL statement. Use SQL instead: {statements}")]
     DeclaredInSql { name: String, statements: String },
     #[error("Connector configuration is invalid and contains the following {} error(s):\n{}\nYou can also find the above list of errors at the endpoint `/connector-plugins/{{connectorType}}/config/validate`", .0.len(), lines(.0))]
     Invalid(Vec<InvalidOption>),

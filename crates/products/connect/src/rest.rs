@@ -4,6 +4,7 @@ mod access;
 mod admin;
 mod body;
 mod connectors;
+mod declared;
 mod offsets;
 mod plugins;
 mod reconcile;

@@ -32,18 +32,14 @@ impl AvroIds {
     ) -> Result<Self, RegistryError> {
         let register = async |part: &str, name: &str, fields: Vec<Value>| {
             let schema = json!({"type": "record", "name": name, "namespace": "mainstem.sql", "fields": fields});
-            let (subject, text) = (format!("{topic}-{part}"), schema.to_string());
-            let registered = registry.register(&subject, SchemaType::Avro, &text, &[]);
-            match (
-                registered.await,
-                mainstem_schema::Schema::parse(SchemaType::Avro, &text, &[]),
-            ) {
-                // A pipeline has deleted the subject for a new version with other types, and the old one has started again.
-                (Err(error @ RegistryError::Incompatible { .. }), Ok(schema)) => {
-                    registry.known_id(&subject, &schema).await?.ok_or(error)
-                }
-                (registered, _) => registered,
-            }
+            registry
+                .register(
+                    &format!("{topic}-{part}"),
+                    SchemaType::Avro,
+                    &schema.to_string(),
+                    &[],
+                )
+                .await
         };
         let all = columns
             .fields()

@@ -13,11 +13,11 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::body::Given;
+use super::declared::{Edit, check_undeclared};
 use super::{Call, Reply, existing, find, find_or, kind, offsets, plan, status};
 use crate::captures::Capture;
 use crate::error::RequestError;
 use crate::plan::classes;
-use crate::plan::options::SQL_AT;
 use crate::task::alter::Alteration;
 use crate::topics::configs::{self, Configs, Definition, Target};
 use crate::update::Update;
@@ -137,7 +137,7 @@ pub(super) async fn put(
                 return Err(RequestError::Exists(name.clone()));
             }
             if let Some(old) = old {
-                check_undeclared(&call, &name, old, Edit::Change)?;
+                check_undeclared(&call, &name, old, Edit::Options)?;
             }
             before = old.map(|old| old.properties.clone());
             update.entries(&call.service, configs)
@@ -155,7 +155,7 @@ pub(super) async fn put(
 
 pub(super) async fn patch(call: Call, Path(name): Path<String>, Json(given): Json<Given>) -> Reply {
     let (topics, before) = find(&call, &name).await?;
-    check_undeclared(&call, &name, &before, Edit::Change)?;
+    check_undeclared(&call, &name, &before, Edit::Options)?;
     let mut after = None;
     topics
         .change(|configs| {
@@ -225,7 +225,10 @@ pub(super) async fn stop(call: Call, Path(name): Path<String>) -> Reply<StatusCo
 }
 
 async fn set_target(call: &Call, name: &str, target: Target) -> Reply<()> {
-    let (topics, _) = find_or(call, name, RequestError::NoConnectorToChange).await?;
+    let (topics, stored) = find_or(call, name, RequestError::NoConnectorToChange).await?;
+    if target == Target::Stopped {
+        check_undeclared(call, name, &stored, Edit::Stop)?;
+    }
     topics
         .change(|configs| {
             let old = existing(configs, name)?;
@@ -254,27 +257,6 @@ async fn set_target(call: &Call, name: &str, target: Target) -> Reply<()> {
     };
     call.audit(what, name);
     Ok(())
-}
-
-#[derive(Clone, Copy)]
-enum Edit {
-    Change,
-    Delete,
-}
-
-/// Fails for a connector that the nodes keep as a SQL statement declares it.
-fn check_undeclared(call: &Call, name: &str, stored: &Definition, edit: Edit) -> Reply<()> {
-    if !stored.properties.contains_key(SQL_AT) {
-        return Ok(());
-    }
-    let statements = match (kind(&call.service, &stored.properties), edit) {
-        ("source", Edit::Change) => format!("CREATE OR REPLACE SOURCE {name} WITH (...)"),
-        ("source", Edit::Delete) => format!("DROP SOURCE {name}"),
-        (_, Edit::Change) => format!("DROP SINK {name}, and then CREATE SINK {name}"),
-        (_, Edit::Delete) => format!("DROP SINK {name}"),
-    };
-    let name = name.to_owned();
-    Err(RequestError::DeclaredInSql { name, statements })
 }
 
 fn checked(call: &Call, name: &str, properties: Properties) -> Reply<Update> {

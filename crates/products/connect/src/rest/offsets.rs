@@ -9,6 +9,7 @@ use mainstem_web::{Json, Path};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::declared::{Edit, check_undeclared};
 use super::{Call, Reply, find, kind};
 use crate::error::RequestError;
 use crate::limits::REQUEST_TIME;
@@ -151,6 +152,7 @@ pub(super) async fn alter(
     alteration: Alteration,
 ) -> Reply<Option<String>> {
     let (topics, definition) = find(call, &connector).await?;
+    check_undeclared(call, &connector, &definition, Edit::Offsets)?;
     if definition.target != Target::Stopped {
         return Err(RequestError::NotStopped(connector));
     }

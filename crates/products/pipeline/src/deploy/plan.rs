@@ -19,7 +19,7 @@ mod topics;
 
 use std::collections::BTreeSet;
 
-use mainstem_sql::{Defined, FlinkTrial, ReplaceEffect};
+use mainstem_sql::{Defined, FlinkTrial, ReplaceEffect, Replaced};
 use serde::Serialize;
 
 use super::guarantee::PathGuarantee;
@@ -229,13 +229,18 @@ impl Planner<'_> {
         self.groups.iter().find_map(|it| it.effect(name))
     }
 
+    fn replaced(&self) -> impl Iterator<Item = &Replaced> {
+        self.groups
+            .iter()
+            .flat_map(|it| it.effects.iter().flatten())
+    }
+
     /// True if the plan deletes a topic, or a switch empties it.
     fn empties(&self, topic: &str) -> bool {
-        let mut replaced = self
-            .groups
-            .iter()
-            .flat_map(|it| it.effects.iter().flatten());
-        self.deleted.contains(topic) || replaced.any(|it| it.renewed.as_deref() == Some(topic))
+        self.deleted.contains(topic)
+            || self
+                .replaced()
+                .any(|it| it.renewed.as_deref() == Some(topic))
     }
 
     /// The old versions that serve until a switch, and the removed definitions that they read.

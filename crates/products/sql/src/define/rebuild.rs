@@ -7,7 +7,7 @@ use mainstem_dialect::computed::parse;
 use mainstem_dialect::meaning::Edition;
 use mainstem_exec::sink::Destination;
 use mainstem_jobs::{dead_letter_topic, late_topic};
-use mainstem_rows::schema::{Column, ColumnType, TopicSchema, identifier};
+use mainstem_rows::schema::{Column, ColumnType, Format, TopicSchema, identifier};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Emit, ObjectKind, Statement, same_text};
 use mainstem_views::pipeline::QueryInput;
@@ -68,6 +68,15 @@ impl Step {
             && (old.format == new.format && old.has_room_for(new))
             && old.columns.iter().all(|it| is_readable(it, new));
         self.result().filter(|_| !can_correct)
+    }
+
+    /// True for an Avro view whose new columns the registry may refuse.
+    pub(crate) fn changes_avro_columns(&self) -> bool {
+        let rows = self.old.schema.as_ref().zip(self.new.schema.as_ref());
+        rows.filter(|_| self.result().is_some())
+            .is_some_and(|(old, new)| {
+                [old.format, new.format] == [Format::AVRO; 2] && old != new && !old.only_gains(new)
+            })
     }
 
     /// The topics for its dead letters and late records, which would get each record twice. Those that something else uses are left out.

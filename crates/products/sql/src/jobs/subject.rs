@@ -127,7 +127,12 @@ impl Subject {
             view.surroundings.upstream.insert(moved(&topic), relays);
         }
         let topic = std::mem::replace(&mut view.topic, own.rows);
-        view.surroundings.beside = Some((topic, granted));
+        let subjects = if next.renews_subjects {
+            view.topic.clone()
+        } else {
+            topic
+        };
+        view.surroundings.beside = Some((subjects, granted));
         (view.name, view.dead_letters, view.reconcile) = (own.job, own.dead_letters, None);
         Ok(Self::View(view.into()))
     }

@@ -15,6 +15,7 @@
 mod catch_up;
 mod checks;
 mod drain;
+mod subjects;
 mod takeover;
 
 use std::collections::BTreeMap;
@@ -34,6 +35,7 @@ use crate::catalog::definitions::next::{Built, Next, Phase, Shortfall};
 use crate::catalog::definitions::{Catalog, Change, Definition, Definitions};
 use crate::limits::{DRAIN_TIME_MAX, FLINK_OPERATION, HOLD_TIME_MAX, SWITCHED_AT_ONCE};
 use catch_up::checkpoint_time;
+pub(crate) use subjects::delete_subjects;
 pub(crate) use takeover::discard;
 
 /// The pause after an error.
@@ -181,6 +183,7 @@ impl Switch {
             Phase::Preparing => {
                 self.await_writers(steps, after).await?;
                 self.prepare(steps).await?;
+                self.prepare_subjects(steps).await?;
                 for step in steps.iter().filter(|it| it.2.keeps_state) {
                     self.seed(*step, before, after).await?;
                 }

@@ -89,7 +89,7 @@ pub(crate) struct Surroundings {
     pub(crate) has_raw_keys: bool,
     /// See [`ViewBody::created_ms`].
     pub(crate) created_ms: Option<i64>,
-    /// For a next version: the topic that will get its rows, and the topics of the replacement, which no ACL of its owner covers.
+    /// For a next version: the topic whose subjects get its schemas, and the topics of the replacement, which no ACL of its owner covers.
     pub(crate) beside: Option<(String, Vec<String>)>,
     /// `None` if it commits alone, under its own id.
     pub(crate) group: Option<GroupPlan>,

@@ -45,6 +45,13 @@ pub(super) enum Initiator {
     Widening,
 }
 
+impl Initiator {
+    /// See [`Next::renews_subjects`]. A pipeline owns the subjects of its views.
+    pub(super) fn renews_subjects(self, step: &Step) -> bool {
+        matches!(self, Self::Pipeline(_)) && step.changes_avro_columns()
+    }
+}
+
 impl Session {
     /// Stores the next versions.
     pub(super) async fn build_beside(
@@ -225,6 +232,9 @@ impl Session {
             if let Some(built) = &next.built {
                 self.await_removal(&built.job).await?;
                 switch::discard(&self.connected().await?.cluster, name, next).await?;
+                if next.renews_subjects {
+                    switch::delete_subjects(&self.registry(), &built.rows).await?;
+                }
             }
         }
         Ok(())
@@ -266,6 +276,7 @@ async fn next_of(
         starts_anew: step.starts_anew,
         keeps_state: step.keeps_state(),
         may_recompute: step.state == StateUse::SavesWork,
+        renews_subjects: initiator.renews_subjects(step),
         must_process_all,
         must_read_all,
         ..Next::new((root.to_owned(), 0), step.new.clone(), when::now_ms())

@@ -44,6 +44,8 @@ pub struct Replaced {
     pub effect: ReplaceEffect,
     /// The topic of a view, if the switch empties it. Otherwise it gets only the rows that differ.
     pub renewed: Option<String>,
+    /// True if the switch soft-deletes the earlier schemas of an Avro view.
+    pub renews_subjects: bool,
 }
 
 impl From<&Step> for Replaced {
@@ -56,6 +58,7 @@ impl From<&Step> for Replaced {
                 _ => ReplaceEffect::Rebuilt,
             },
             renewed: step.renewed().map(str::to_owned),
+            renews_subjects: step.changes_avro_columns(),
         }
     }
 }
@@ -68,7 +71,9 @@ impl Session {
         &mut self,
         changes: &[DefinitionChange],
     ) -> Result<Option<Vec<Vec<Replaced>>>, SqlError> {
-        let (mut all, mut replacements) = (self.catalog().await?, Vec::new());
+        // An apply first ends the replacements that an interrupted one has left.
+        let (mut all, mut replacements) =
+            (self.catalog().await?.without_replacements(), Vec::new());
         for change in changes {
             let after = match change {
                 DefinitionChange::Remove(name) => Some(all.without(|it| it == name)),

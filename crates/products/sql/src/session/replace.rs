@@ -259,7 +259,7 @@ impl Session {
         initiator: Initiator,
     ) -> Result<String, SqlError> {
         // A schema that the registry refuses must not cost the old view.
-        for step in &steps {
+        for step in steps.iter().filter(|it| !initiator.renews_subjects(it)) {
             if let Some(query) = &step.query {
                 query
                     .view

@@ -209,7 +209,10 @@ impl Planner<'_> {
             self.plan.notes.push(note);
         }
         let operation = Operation::Redefine(Box::new(new.clone()), switch);
+        let renews_subjects = (self.replaced()).any(|it| it.name == new.name && it.renews_subjects);
         let details = self.put_fresh(new, Action::Change, operation);
+        details
+            .extend(renews_subjects.then(|| "the switch deletes its earlier schemas".to_owned()));
         if new.kind == ObjectKind::View {
             details.push(match effect {
                 Some(ReplaceEffect::Continued) => "it continues with its state".to_owned(),
@@ -266,6 +269,7 @@ impl Planner<'_> {
             };
         }
         vec![match new.uses().find(|name| self.fresh.contains(name)) {
+            Some(input) if self.effect(input).is_some() => format!("because {input} changes"),
             Some(input) => format!("because {input} is created again"),
             None if old.is_same(new) => "because its topic is created again".to_owned(),
             None => "because its columns change with the schema".to_owned(),

@@ -39,7 +39,8 @@ impl Planner<'_> {
                 |view: &Defined| result_subjects(view).iter().any(|subject| subject == name);
             if let Some(view) = self.wanted.definitions.iter().find(|view| registers(view)) {
                 // The old results are gone, so the new columns needn't be compatible with them.
-                if self.needs_new_subjects(view) && self.earlier().any(registers) {
+                let is_recreated = !self.keeps(&view.name) && self.effect(&view.name).is_none();
+                if is_recreated && self.earlier().any(registers) {
                     self.step(Action::Delete, "schema", name, Operation::DeleteSubject);
                 }
                 continue;
@@ -52,17 +53,6 @@ impl Planner<'_> {
                     self.step(Action::Keep, "schema", name, Operation::Record)
                 }
             };
-        }
-    }
-
-    /// True if the registry may refuse the columns of a view.
-    fn needs_new_subjects(&self, view: &Defined) -> bool {
-        let rows = self
-            .earlier_rows(Some(&view.name))
-            .zip(view.schema.as_ref());
-        match rows.filter(|_| self.effect(&view.name).is_some()) {
-            Some((old, new)) => !old.only_gains(new) && old != new,
-            None => !self.keeps(&view.name),
         }
     }
 

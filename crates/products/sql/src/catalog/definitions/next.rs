@@ -49,6 +49,9 @@ pub(crate) struct Next {
     /// True if that state only saves work. If it can't be used, the view is computed from its inputs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) may_recompute: bool,
+    /// True for an Avro view whose new schemas needn't be compatible. Its next version has subjects of its own, and the switch starts the view's anew.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) renews_subjects: bool,
     /// True while a cancellation waits for Flink to stop a next version.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_cancelled: bool,
@@ -162,6 +165,7 @@ impl Next {
             starts_anew: false,
             keeps_state: false,
             may_recompute: false,
+            renews_subjects: false,
             is_cancelled: false,
             must_process_all: false,
             must_read_all: false,
@@ -249,6 +253,13 @@ impl Catalog {
         let new = self.switched(root).into_iter();
         let mut definitions = BTreeMap::clone(&self.definitions);
         definitions.extend(new.filter_map(|(name, new)| Some((name, new?))));
+        self.with(definitions)
+    }
+
+    /// The catalog if all replacements were cancelled.
+    pub(crate) fn without_replacements(&self) -> Self {
+        let mut definitions = BTreeMap::clone(&self.definitions);
+        definitions.values_mut().for_each(|it| it.next = None);
         self.with(definitions)
     }
 

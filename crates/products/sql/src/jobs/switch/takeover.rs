@@ -181,6 +181,7 @@ impl Switch {
         steps: &[Step<'_>],
         after: &Catalog,
     ) -> Result<(), SqlError> {
+        self.move_subjects(steps, after).await?;
         if !self.move_views(steps, after).await? {
             return Ok(());
         }
