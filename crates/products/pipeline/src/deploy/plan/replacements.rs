@@ -28,7 +28,7 @@ pub(in crate::deploy) struct Group {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
     /// A new definition, or one whose old version is removed at the start.
-    Define(Defined),
+    Define(Box<Defined>),
     /// One switch. Only some of them may have a new statement.
     Replace(Vec<Defined>),
 }
@@ -94,7 +94,7 @@ impl Group {
         let stages = self.stages.iter().filter_map(|stage| match stage {
             // No view reads a sink or an INSERT.
             Stage::Define(new) => {
-                (new.schema.is_some()).then(|| DefinitionChange::Add(new.clone()))
+                (new.schema.is_some()).then(|| DefinitionChange::Add(Defined::clone(new)))
             }
             Stage::Replace(all) => Some(DefinitionChange::Replace(changed(all, cluster))),
         });
@@ -226,17 +226,17 @@ impl<'a> Search<'a> {
             if self.is_carried(new) {
                 if reads_any(&waiting) {
                     stages.push(Stage::Replace(std::mem::take(&mut switching)));
-                    stages.extend(waiting.drain(..).map(Stage::Define));
+                    stages.extend(waiting.drain(..).map(Box::new).map(Stage::Define));
                 }
                 switching.push(new.clone());
             } else if reads_any(&switching) || reads_any(&waiting) {
                 waiting.push(new.clone());
             } else {
-                stages.push(Stage::Define(new.clone()));
+                stages.push(Stage::Define(Box::new(new.clone())));
             }
         }
         stages.push(Stage::Replace(switching));
-        stages.extend(waiting.into_iter().map(Stage::Define));
+        stages.extend(waiting.into_iter().map(Box::new).map(Stage::Define));
         stages
     }
 }

@@ -398,8 +398,7 @@ fn spawn(
     };
     let share = memory::for_steps(owner.caller().map(|it| &it.principal));
     let launch = Launch::new(context, name, definition)?;
-    let space = context.states.space.clone();
-    let is_next = definition.role().is_some();
+    let (space, is_next) = (context.states.space.clone(), definition.role().is_some());
     let limit = move |status: &JobStatus| {
         status.set_watched(is_next);
         status.limit_steps(share);
