@@ -26,8 +26,8 @@ fn habits_from_other_databases_get_a_remedy() {
         ("SHOW SINKS", "SHOW JOBS lists sinks"),
         ("SHOW CREATE nothing", "SHOW TABLES and SHOW JOBS"),
         (
-            "CREATE SINK s FROM o WITH (connector = 'iceberg', warehouse = 's3://lake')",
-            "isn't a directory",
+            "CREATE SINK s FROM o WITH (connector = 'iceberg', warehouse = 'hdfs://lake')",
+            "s3://",
         ),
     ] {
         check_error(&node, statement, remedy);
