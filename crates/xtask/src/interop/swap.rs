@@ -19,8 +19,13 @@ use super::systems::{LOG, Profile, Settings, System, TempDir, Which};
 /// Minimum number of `CHECK` lines: the initial data, two swaps, and the work after each.
 const CHECKS_MIN: usize = 5;
 
-/// Apache Kafka logs this line for each partition that a topic gains.
-const EXPECTED: &str = "to exist, but it was missing. Creating...";
+/// Errors of Apache Kafka that say nothing about its data.
+const EXPECTED: [&str; 2] = [
+    // For each partition that a topic gains.
+    "to exist, but it was missing. Creating...",
+    // It resolves a group's pattern in the background, and has given up the group's partition meanwhile.
+    "-regex failed due to For requests intended only for the leader",
+];
 
 /// The test rejects records of a queue, and the machine's disk may be nearly full.
 const EXPECTED_ALERTS: [&str; 3] = ["queue-failures", "disk-filling", "disk-full"];
@@ -268,7 +273,7 @@ fn is_complaint(which: Which, line: &str) -> bool {
     if EXPECTED_ALERTS.iter().any(|rule| line.contains(rule)) {
         return false;
     }
-    let wrong = line.contains(" ERROR ") && !line.contains(EXPECTED);
+    let wrong = line.contains(" ERROR ") && !EXPECTED.iter().any(|it| line.contains(it));
     let words: &[&str] = match which {
         Which::Mainstem => &[" WARN ", "repaired", "moved it aside"],
         Which::Kafka => &["orrupt", "tray"],
