@@ -67,6 +67,6 @@ pub use script::{
     event_time, normalize, read_time, text_row,
 };
 pub use session::{
-    CopyBatch, Defined, DefinitionChange, JobListing, Relation, ReplaceEffect, Replaced, Savepoint,
-    Session, StatementResult, Transaction,
+    CopyBatch, Defined, DefinitionChange, JobListing, Relation, ReplaceEffect, ReplacedDefinition,
+    Savepoint, Session, StatementResult, Transaction,
 };

@@ -72,7 +72,7 @@ use mainstem_syntax::error::{ErrorClass, SqlError};
 use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Name, ObjectKind, Parsed, Statement, normal};
 use mainstem_syntax::walk;
-pub use redefine::{DefinitionChange, ReplaceEffect, Replaced};
+pub use redefine::{DefinitionChange, ReplaceEffect, ReplacedDefinition};
 pub use write::{CopyBatch, Savepoint, Transaction};
 
 /// How often to check the progress of a job.

@@ -19,7 +19,7 @@ mod topics;
 
 use std::collections::BTreeSet;
 
-use mainstem_sql::{Defined, FlinkTrial, ReplaceEffect, Replaced};
+use mainstem_sql::{Defined, FlinkTrial, ReplaceEffect, ReplacedDefinition};
 use serde::Serialize;
 
 use super::guarantee::PathGuarantee;
@@ -229,7 +229,7 @@ impl Planner<'_> {
         self.groups.iter().find_map(|it| it.effect(name))
     }
 
-    fn replaced(&self) -> impl Iterator<Item = &Replaced> {
+    fn replaced(&self) -> impl Iterator<Item = &ReplacedDefinition> {
         self.groups
             .iter()
             .flat_map(|it| it.effects.iter().flatten())

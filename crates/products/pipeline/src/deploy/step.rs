@@ -4,7 +4,7 @@ use std::fmt;
 
 use mainstem_client::{ConfigChange, NewTopic};
 use mainstem_monitor::alerts::RuleDefinition;
-use mainstem_sql::{Defined, Replaced};
+use mainstem_sql::{Defined, ReplacedDefinition};
 use serde::Serialize;
 
 use super::manifest::{Properties, SchemaSpec};
@@ -64,7 +64,7 @@ pub(super) enum Operation {
 pub(super) struct Switch {
     /// Those whose statements have changed.
     pub(super) changed: Vec<Defined>,
-    pub(super) planned: Vec<Replaced>,
+    pub(super) planned: Vec<ReplacedDefinition>,
 }
 
 impl Step {

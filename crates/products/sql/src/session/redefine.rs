@@ -39,7 +39,7 @@ pub enum ReplaceEffect {
 
 /// One definition of a replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Replaced {
+pub struct ReplacedDefinition {
     pub name: String,
     pub effect: ReplaceEffect,
     /// The topic of a view, if the switch empties it. Otherwise it gets only the rows that differ.
@@ -48,7 +48,7 @@ pub struct Replaced {
     pub renews_subjects: bool,
 }
 
-impl From<&Step> for Replaced {
+impl From<&Step> for ReplacedDefinition {
     fn from(step: &Step) -> Self {
         Self {
             name: step.name.clone(),
@@ -70,7 +70,7 @@ impl Session {
     pub async fn plan_changes(
         &mut self,
         changes: &[DefinitionChange],
-    ) -> Result<Option<Vec<Vec<Replaced>>>, SqlError> {
+    ) -> Result<Option<Vec<Vec<ReplacedDefinition>>>, SqlError> {
         // An apply first ends the replacements that an interrupted one has left.
         let (mut all, mut replacements) =
             (self.catalog().await?.without_replacements(), Vec::new());
@@ -87,7 +87,7 @@ impl Session {
                 DefinitionChange::Replace(changed) => match plan(changed, &all, None) {
                     Ok((mut steps, after)) if can_switch(&steps, &all) => {
                         keep_states(&self.connected().await?.cluster, &mut steps, &all).await?;
-                        replacements.push(steps.iter().map(Replaced::from).collect());
+                        replacements.push(steps.iter().map(ReplacedDefinition::from).collect());
                         Some(after)
                     }
                     _ => None,
@@ -105,7 +105,7 @@ impl Session {
     pub async fn redefine(
         &mut self,
         changed: &[Defined],
-        planned: &[Replaced],
+        planned: &[ReplacedDefinition],
         allows_loss: bool,
     ) -> Result<(), SqlError> {
         let (all, cluster) = (
@@ -115,11 +115,11 @@ impl Session {
         let mut steps = plan(changed, &all, None)?.0;
         keep_states(&cluster, &mut steps, &all).await?;
         let root = steps[0].name.clone();
-        let is_planned = |now: Replaced| {
+        let is_planned = |now: ReplacedDefinition| {
             let mut own = planned.iter().filter(|it| it.name == now.name);
             own.any(|it| now.effect <= it.effect && now.renewed == it.renewed)
         };
-        if !steps.iter().map(Replaced::from).all(is_planned)
+        if !steps.iter().map(ReplacedDefinition::from).all(is_planned)
             && !gaps(&cluster, &steps, &all).await?.is_empty()
         {
             return Err(changed_meanwhile(&root));

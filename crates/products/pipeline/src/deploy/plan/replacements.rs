@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use mainstem_sql::{Defined, DefinitionChange, ObjectKind, ReplaceEffect, Replaced};
+use mainstem_sql::{Defined, DefinitionChange, ObjectKind, ReplaceEffect, ReplacedDefinition};
 
 use super::definitions::{fresh, name_inserts};
 use super::sinks::needs_refill;
@@ -22,7 +22,7 @@ pub(in crate::deploy) struct Group {
     /// The definitions that the files no longer have, but the old versions read. They go after the last switch.
     pub(super) retired: Vec<Defined>,
     /// For each replacement among the stages, as SQL has planned it.
-    pub(in crate::deploy) effects: Vec<Vec<Replaced>>,
+    pub(in crate::deploy) effects: Vec<Vec<ReplacedDefinition>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -51,7 +51,7 @@ fn needed_proof((name, _, next): Step<'_>, after: &Catalog) -> Proof {
 }
 
 impl Switch {
-    /// Waits until the next versions have processed what their inputs have. False if that took so long that they are behind again.
+    /// Waits until the next versions have processed what their inputs have. Returns false if that took too long, because new input has arrived by then.
     pub(super) async fn catch_up(
         &mut self,
         steps: &[Step<'_>],
