@@ -53,6 +53,11 @@ pub trait Body: Send {
         false
     }
 
+    /// True if earlier steps have kept their results back. The body writes them in a step without [`JobState::has_more_input`].
+    fn withholds_results(&self, _: &JobState) -> bool {
+        false
+    }
+
     /// True if the passing of time alone can give results. The body then gets a step about every second, which is committed if it changes anything.
     fn follows_wall_clock(&self) -> bool {
         false

@@ -318,6 +318,7 @@ impl<B: Body> Query<B> {
         let is_first = self.is_new;
         // The first turn can come before the first records.
         self.is_new &= records.is_empty() && session.inputs.lag() > 0;
+        session.state_store.state.has_more_input = log.has_unread() || !records.is_empty();
         if is_first
             && self.body.is_unfinished(&session.state_store.state)
             && let Some(computed) = self.compute(log, RecordList::EMPTY, session).await?
@@ -342,6 +343,7 @@ impl<B: Body> Query<B> {
                 &records.slice(end..records.len()),
             );
             session.survey(log.now(), after);
+            session.state_store.state.has_more_input = log.has_unread() || !after.is_empty();
             let watermark = session.state_store.clock.watermark();
             let clock =
                 (self.may_be_early(part, session)).then(|| session.state_store.clock.clone());

@@ -33,6 +33,8 @@ pub struct JobState {
     pub(crate) changes: Changes,
     /// Those that share the work of a large step.
     pub threads: Threads,
+    /// True if the turn has more records after this step. No reader relies on the output before the turn ends.
+    pub has_more_input: bool,
 }
 
 impl JobState {

@@ -30,7 +30,7 @@ use mainstem_syntax::error::SqlError;
 use crate::calls::SharedCallResults;
 use crate::decode::{RowDecoder, SchemaWidening};
 use crate::limits::IDLE_TIME;
-use crate::pipeline::{LAYOUT, StagePipeline};
+use crate::pipeline::{LAYOUT, StagePipeline, backfill};
 use crate::planned::{ColumnLineage, Explained, ViewPlan};
 use crate::registry::{AvroIds, job_error};
 use crate::stage::{SourceLogs, Stage, StepError, StepInput};
@@ -422,6 +422,10 @@ impl Body for ViewBody {
         self.pipeline.is_unfinished(state)
     }
 
+    fn withholds_results(&self, state: &JobState) -> bool {
+        backfill::is_withheld(state)
+    }
+
     fn follows_wall_clock(&self) -> bool {
         self.pipeline.ticks()
     }
@@ -456,6 +460,8 @@ impl Body for ViewBody {
     ) -> Result<(), BodyError> {
         self.is_from_start |= state.get(&LAYOUT).is_none();
         self.check_layout(state)?;
+        // Somebody watches every step of a live query.
+        state.has_more_input &= self.tap.is_none();
         let records = match records.only() {
             Some(only) if self.begin_truncate(&only, state) => RecordList::EMPTY,
             _ => records,

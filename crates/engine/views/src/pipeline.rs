@@ -1,5 +1,6 @@
 //! The stages of a view, and how a step passes through them.
 
+pub(crate) mod backfill;
 mod processing;
 pub(crate) mod truncation;
 
@@ -261,7 +262,7 @@ impl StagePipeline {
         state: &mut JobState,
     ) -> Result<Stepped, StepError> {
         let (may_spread, resumed) = (!self.uses_time() && !self.ticks(), unfinished(state));
-        let mut threads = state.threads;
+        let (mut threads, withheld) = (state.threads, self.begin_backfill(state));
         // Rows get their processing time in the order in which they are computed.
         if self.processing.is_some() {
             threads.count = 1;
@@ -316,9 +317,17 @@ impl StagePipeline {
                 flow.relations.push(Relation::default());
                 continue;
             }
-            let changes = stage.step(&mut flow)?;
+            let changes = match stage {
+                Stage::Aggregate(last) if withheld == Some(flow.relations.len()) => {
+                    last.withhold(&mut flow)?
+                }
+                _ => stage.step(&mut flow)?,
+            };
             flow.check_room(changes.bytes())?;
             flow.finish(changes);
+        }
+        if withheld.is_some() && !flow.is_unfinished {
+            self.end_backfill(flow.state);
         }
         self.stepped(flow)
     }

@@ -56,6 +56,26 @@ fn the_largest_view_fails_when_memory_runs_out_and_loses_nothing() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_backfill_writes_each_row_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let (node, file) = (Node::start(dir.path()), dir.path().join("t.jsonl"));
+    // More than two steps of a view, and each has every group.
+    let line = |n: u32| format!("{{\"k\":{},\"pad\":\"{n:02000}\"}}\n", n % 10);
+    std::fs::write(&file, String::from_iter((0..20_000).map(line))).unwrap();
+    node.must(&format!("produce t {}", file.display()));
+    let view = "CREATE MATERIALIZED VIEW v AS SELECT k, count(*) AS n FROM t GROUP BY k";
+    let read = "SELECT count(*) AS rows, min(n) AS least FROM v";
+    check(
+        &node,
+        &format!("{view}; {read}"),
+        &[r#"{"rows":10,"least":2000}"#],
+    );
+    let records = "CREATE SOURCE log (k BIGINT) WITH (topic = 'v'); SELECT max(_offset) < 12 AS once FROM log";
+    check(&node, records, &[r#"{"once":true}"#]);
+}
+
+#[test]
 fn a_view_that_outgrows_its_memory_moves_to_disk() {
     let dir = tempfile::tempdir().unwrap();
     let start = || {

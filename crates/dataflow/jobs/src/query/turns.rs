@@ -140,7 +140,9 @@ impl<B: Body> Query<B> {
                 false => log.offsets_interval(),
             };
             let waited = (log.now() - *unpublished_since.get_or_insert(log.now())).abs();
+            // Other jobs take these offsets to mean that the results are written.
             if (is_awaited || !has_turn || waited >= ms(OFFSETS_PAUSE))
+                && !self.body.withholds_results(&session.state_store.state)
                 && group.publish(log, positions, is_awaited, status).await
             {
                 unpublished_since = None;
@@ -252,6 +254,15 @@ impl<B: Body> Query<B> {
         }
         // The step may have moved the watermark, and so resumed a partition.
         self.pause_streams(log, session)?;
+        session.state_store.state.has_more_input = false;
+        // The last records of the turn may have been markers, or paused.
+        if !log.has_unread()
+            && self.body.withholds_results(&session.state_store.state)
+            && let Some(computed) = self.compute(log, RecordList::EMPTY, session).await?
+        {
+            let records = (RecordList::EMPTY, RecordList::EMPTY, true);
+            self.commit(log, session, computed, records).await?;
+        }
         if let Some(open) = self.open.take() {
             self.ahead = self.compute_ahead(log, session).await?;
             self.complete(log, session, open).await?;

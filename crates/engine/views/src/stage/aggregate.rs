@@ -148,6 +148,16 @@ impl Aggregate {
         self.apply(changes.as_ref(), flow)
     }
 
+    /// Stores the changes, and returns none.
+    pub(crate) fn withhold(&self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
+        let changes = flow.relations[self.relation].changes.clone();
+        self.apply_before(changes.as_ref(), &[], flow)
+    }
+
+    pub(crate) fn has_groups(&self, state: &JobState) -> bool {
+        state.scan(&prefix(self.store)).next().is_some()
+    }
+
     /// Stores the changes, and returns those of the result.
     pub(super) fn apply(
         &self,
@@ -176,7 +186,8 @@ impl Aggregate {
         let entry = |(key, group): (_, Group)| {
             (
                 key,
-                (group.rows != 0).then(|| SmallBytes::new(&group.written())),
+                (group.rows != 0 || self.groups.is_empty())
+                    .then(|| SmallBytes::new(&group.written())),
             )
         };
         flow.state.set_all(hidden.into_iter().map(entry).collect());
