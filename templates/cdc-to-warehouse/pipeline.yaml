@@ -60,7 +60,6 @@ sinks:
     from: revenue_by_country
     connector: sqlite
     path: ${data}/reports.db
-    refill: true                # after the view changes, empty the table and fill it again
 
 quality:
   purchases:

@@ -12,4 +12,3 @@ sinks:
     from: revenue
     connector: sqlite
     path: ${data}/reports.db
-    refill: true   # after the view changes, replace the rows of the table

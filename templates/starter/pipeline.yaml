@@ -24,8 +24,6 @@ sinks:
     from: customer_totals
     connector: sqlite
     path: ${data}/shop.db
-    # After the view changes, the sink needs a new table, or this key, which deletes all rows of the old one.
-    # refill: true
 
 # A row that breaks a rule raises an alert.
 quality:

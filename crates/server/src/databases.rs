@@ -110,6 +110,7 @@ impl Databases {
             trace,
             problems,
             metrics,
+            reconciled,
         }) = task
         else {
             return JobReport {
@@ -151,6 +152,7 @@ impl Databases {
             written: metrics.written,
             lag: metrics.lag,
             snapshot: metrics.snapshot.clone(),
+            reconciled: reconciled.clone(),
             ..report
         }
     }

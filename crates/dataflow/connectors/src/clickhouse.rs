@@ -12,6 +12,7 @@ mod expiry;
 mod insert;
 mod kind;
 mod limits;
+mod refill;
 mod row;
 mod server;
 mod table;
@@ -25,7 +26,7 @@ use bytes::Bytes;
 use mainstem_outbound::service::idempotency_key;
 use mainstem_plugin::{
     BadRecord, Commit, Connector, Context, Direction, Error, Extras, FarEnd, Guarantee, Origin,
-    Partition, Pending, Position, Record, Sink, Trial,
+    Partition, Pending, Position, Record, RowReplacement, Sink, Trial,
 };
 
 use client::{Client, quote};
@@ -34,6 +35,7 @@ use deletes::Deletes;
 use encode::Encoder;
 use insert::Rows;
 use limits::{PARTITIONS_MAX, ROWS_MAX};
+use refill::Refill;
 use row::Row;
 use server::Server;
 use table::Table;
@@ -57,7 +59,9 @@ pub static CONNECTOR: Connector = Connector {
         scope: "The trial logs in, and checks the records against the tables that exist. It writes nothing.",
         run: |context, sample| Box::pin(server::trial(context, sample)),
     }),
-    direction: Direction::Sink(|context| Box::pin(start(context))),
+    direction: Direction::Sink(|context| {
+        Box::pin(async { Ok(Box::new(start(context).await?) as _) })
+    }),
 };
 
 pub(crate) const EXTRAS: Extras = Extras {
@@ -84,6 +88,8 @@ struct ClickHouseSink {
     dropped: usize,
     /// By table and by kind.
     warnings: BTreeMap<(String, &'static str), String>,
+    /// Set while the rows go to a new table.
+    refill: Option<Refill>,
 }
 
 /// What a commit sends to one table.
@@ -97,8 +103,8 @@ struct Insert {
     deletes: Vec<String>,
 }
 
-async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
-    Ok(Box::new(ClickHouseSink {
+async fn start(context: Context) -> Result<ClickHouseSink, Error> {
+    Ok(ClickHouseSink {
         server: Server::connect(&context).await?,
         interval: Duration::from_millis(context.config.number("bufferFlushTime")),
         connector: context.connector,
@@ -109,12 +115,18 @@ async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
         dropped: 0,
         stamp: 0,
         warnings: BTreeMap::new(),
-    }))
+        refill: None,
+    })
 }
 
 impl ClickHouseSink {
     /// Encodes all records. Returns the inserts, and the indexes of the records that a table can't take.
-    async fn encode(&mut self) -> Result<(Vec<Insert>, Vec<(usize, BadRecord)>), Error> {
+    ///
+    /// With `fixed`, all rows have that version.
+    async fn encode(
+        &mut self,
+        fixed: Option<i64>,
+    ) -> Result<(Vec<Insert>, Vec<(usize, BadRecord)>), Error> {
         let (mut inserts, mut refused) = (Vec::<Insert>::new(), Vec::new());
         let Server {
             client,
@@ -124,6 +136,7 @@ impl ClickHouseSink {
         } = &self.server;
         let mut encoder = Encoder { ..*encoder };
         for (name, rows) in by_table(&self.records, settings) {
+            let name = self.refill.as_ref().map_or(name, |it| &it.staging);
             let all = Vec::from_iter(rows.iter().map(|(_, row)| row));
             let Some(table) = Table::prepare(client, name, &all, settings).await? else {
                 refused.extend(
@@ -144,7 +157,7 @@ impl ClickHouseSink {
             for (at, row) in &rows {
                 *version += 1;
                 let cells = match row.key == all[0].key {
-                    true => table.cells(row, &mut encoder, (own, *version)),
+                    true => table.cells(row, &mut encoder, (own, fixed.unwrap_or(*version))),
                     false => Err(BadRecord::new(
                         "its key has other fields than those of the records before it",
                     )),
@@ -171,7 +184,8 @@ impl ClickHouseSink {
                 deletes: Vec::new(),
             }));
             if let Some(last) = inserts.last_mut() {
-                last.deletes.extend(deletes.statements(*version));
+                last.deletes
+                    .extend(deletes.statements(fixed.map_or(*version, |it| it + 1)));
             }
         }
         Ok((inserts, refused))
@@ -318,9 +332,9 @@ impl Sink for ClickHouseSink {
         self.stamp = stamp;
     }
 
-    fn commit<'a>(&'a mut self, _: &'a [Position]) -> Pending<'a, Commit> {
+    fn commit<'a>(&'a mut self, positions: &'a [Position]) -> Pending<'a, Commit> {
         Box::pin(async {
-            let (inserts, refused) = self.encode().await?;
+            let (inserts, refused) = self.encode(None).await?;
             if !refused.is_empty() {
                 return Ok(Commit::Refused(crate::refused::remove(
                     &mut self.origins,
@@ -331,8 +345,18 @@ impl Sink for ClickHouseSink {
             for insert in inserts {
                 self.send(insert).await?;
             }
+            if let Some(refill) = self.refill.take_if(|it| it.is_complete(positions)) {
+                refill.exchange(&self.server.client).await?;
+            }
             (self.origins, self.records, self.spans) = Default::default();
             Ok(Commit::Stored)
+        })
+    }
+
+    fn replace_rows(&mut self, replacement: RowReplacement) -> Pending<'_, ()> {
+        Box::pin(async move {
+            self.refill = Refill::begin(&self.server, replacement).await?;
+            Ok(())
         })
     }
 

@@ -22,7 +22,7 @@ use std::time::Duration;
 use arrow_schema::Schema;
 use mainstem_plugin::{
     BadRecord, Commit, Connector, Context, Direction, Error, Extras, FarEnd, Files, Guarantee,
-    Origin, Partition, Pending, Position, Record, Sink, Trial, Tried,
+    Origin, Partition, Pending, Position, Record, RowReplacement, Sink, Trial, Tried,
 };
 use mainstem_sinks::{AppendTarget, ColumnNames, Lake, NewTable, SinkError, Upserts};
 
@@ -428,6 +428,30 @@ impl Sink for IcebergSink {
                 }
             }
             Ok(None)
+        })
+    }
+
+    fn replace_rows(&mut self, replacement: RowReplacement) -> Pending<'_, ()> {
+        Box::pin(async move {
+            let Some(name) = self
+                .settings
+                .routes
+                .of_all()
+                .first()
+                .filter(|_| !replacement.has_begun)
+            else {
+                return Ok(());
+            };
+            let Some(target) = self.lake.load(name).await.map_err(failure)? else {
+                return Ok(());
+            };
+            let Record { key, value, .. } = &replacement.shape;
+            let ids = Vec::from_iter(columns::Typed::of(key).fields().map(|it| it.0.to_owned()));
+            let wanted = columns::schema(&[value]);
+            let replaced = self
+                .lake
+                .replace(target, (&wanted, &ids), replacement.own_rows);
+            replaced.await.map_err(failure)
         })
     }
 

@@ -248,6 +248,8 @@ pub const ARRIVAL_MAX_WAIT: Duration = Duration::from_secs(60);
 pub const FIRST_RECONCILE: Duration = Duration::from_secs(60);
 /// Unless a comparison was equal, the next one follows after this multiple of its duration.
 pub const RECHECK_REST: u32 = 20;
+/// How long the status shows the outcome of a rebuild that has succeeded.
+pub const REBUILD_SHOWN: Duration = Duration::from_secs(10);
 /// Dead letters that `reconcile` excuses, because they were redriven or dismissed.
 pub const EXCUSED_MAX: usize = 1_000_000;
 /// How long a reader of a redrive's progress waits for the open transaction of another redrive.

@@ -4,51 +4,64 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::limits::{FIRST_RECONCILE, RECHECK_REST};
+use crate::limits::{FIRST_RECONCILE, REBUILD_SHOWN, RECHECK_REST};
 use crate::reconcile::{ReconcileOutcome, ReconcileVerdict};
 use crate::runtime::background;
 use crate::status::JobStatus;
 
-/// One comparison.
-type Compare = Box<dyn Fn() -> Pin<Box<dyn Future<Output = ReconcileOutcome>>> + Send>;
+/// One comparison, or one [`crate::reconcile::rebuild`]. It returns `None` if there was nothing to compare.
+pub type Compare = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Option<ReconcileOutcome>>>> + Send>;
 
-/// Runs `compare` after each `pause`, until the job ends. Call it within the job's runtime.
-///
-/// Without a pause, it compares once the job has caught up, and repeats that only while there are differences. The status then shows nothing else.
-pub fn schedule(name: &str, pause: Option<Duration>, status: &Arc<JobStatus>, compare: Compare) {
+/// Makes a [`Compare`] that runs `compare` with a clone of `subject`.
+pub fn with<T: Clone + Send + 'static, F: Future<Output = Option<ReconcileOutcome>> + 'static>(
+    subject: T,
+    compare: impl Fn(T) -> F + Send + 'static,
+) -> Compare {
+    Box::new(move || Box::pin(compare(subject.clone())))
+}
+
+/// What a job compares. Both may be missing.
+pub struct Rechecks {
+    /// Runs first, and again until it ends without a difference.
+    pub rebuild: Option<Compare>,
+    /// True if that must wait until the job has caught up with its input topics.
+    pub has_inputs: bool,
+    /// Runs afterwards, with this pause between two runs.
+    pub scheduled: Option<(Duration, Compare)>,
+}
+
+/// Runs them until the job ends. Call it within the job's runtime.
+pub fn schedule(name: &str, status: &Arc<JobStatus>, rechecks: Rechecks) {
+    if rechecks.rebuild.is_none() && rechecks.scheduled.is_none() {
+        return;
+    }
     let (job, watched) = (name.to_owned(), status.clone());
     let runtime = tokio::runtime::Handle::current();
     let started = background::spawn_low("reconcile", move || {
         let repeat = async {
-            match pause {
-                Some(pause) => tokio::time::sleep(pause.min(FIRST_RECONCILE)).await,
-                None => watched.catch_up().await,
-            }
-            loop {
-                watched.resumed().await;
-                let (began, mut outcome) = (Instant::now(), compare().await);
-                if outcome.verdict == ReconcileVerdict::Different {
-                    tracing::warn!(
-                        job,
-                        keys = outcome.differences,
-                        "the copy differs from its source"
-                    );
+            if let Some(rebuild) = &rechecks.rebuild {
+                if rechecks.has_inputs {
+                    watched.catch_up().await;
                 }
-                // Keys are the user's data, and more people may see a status.
-                outcome.listed.clear();
-                // Somebody may repair it, and the alert should end soon after that.
-                let soon = FIRST_RECONCILE.max(began.elapsed() * RECHECK_REST);
-                let is_settled =
-                    outcome.has_compared_without_difference() || watched.reconciled().is_none();
-                let rest = match (pause, outcome.verdict) {
-                    (Some(pause), ReconcileVerdict::Equal) => pause,
-                    (Some(pause), _) => pause.min(soon),
-                    (None, ReconcileVerdict::Different) => soon,
-                    (None, _) if is_settled => return watched.set_reconciled(None),
-                    (None, _) => soon,
-                };
-                watched.set_reconciled(Some(outcome));
-                tokio::time::sleep(rest).await;
+                loop {
+                    let (outcome, soon) = publish(&job, &watched, rebuild).await;
+                    if outcome.is_none_or(|it| it.has_compared_without_difference()) {
+                        break;
+                    }
+                    tokio::time::sleep(soon).await;
+                }
+                // The statement that has asked for it reads the outcome meanwhile.
+                tokio::time::sleep(REBUILD_SHOWN).await;
+                watched.set_reconciled(None);
+            }
+            let Some((pause, compare)) = &rechecks.scheduled else {
+                return;
+            };
+            tokio::time::sleep(FIRST_RECONCILE.min(*pause)).await;
+            loop {
+                let (outcome, soon) = publish(&job, &watched, compare).await;
+                let is_equal = outcome.is_none_or(|it| it.verdict == ReconcileVerdict::Equal);
+                tokio::time::sleep(if is_equal { *pause } else { soon.min(*pause) }).await;
             }
         };
         runtime.block_on(async {
@@ -63,4 +76,27 @@ pub fn schedule(name: &str, pause: Option<Duration>, status: &Arc<JobStatus>, co
         let cause = format!("it got no thread: {error}");
         status.set_reconciled(Some(ReconcileOutcome::unknown(cause)));
     }
+}
+
+/// Compares, and puts the outcome into the status. Also returns the pause after a difference: somebody may repair it, and the alert should end soon.
+async fn publish(
+    job: &str,
+    status: &JobStatus,
+    compare: &Compare,
+) -> (Option<ReconcileOutcome>, Duration) {
+    status.resumed().await;
+    let (began, mut outcome) = (Instant::now(), compare().await);
+    if let Some(outcome) = &mut outcome {
+        if outcome.verdict == ReconcileVerdict::Different {
+            tracing::warn!(
+                job,
+                keys = outcome.differences,
+                "the copy differs from its source"
+            );
+        }
+        // Keys are the user's data, and more people may see a status.
+        outcome.listed.clear();
+    }
+    status.set_reconciled(outcome.clone());
+    (outcome, FIRST_RECONCILE.max(began.elapsed() * RECHECK_REST))
 }

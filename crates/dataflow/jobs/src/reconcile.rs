@@ -121,6 +121,8 @@ pub struct ReconcileRequest {
     pub undo: Option<UndoRequest>,
     /// What the user has agreed to repair. Without it, every difference counts.
     pub preview: Option<ReconcileOutcome>,
+    /// True if a sink's row that has no record is left alone, because nobody has seen a preview.
+    pub keeps_unrecorded: bool,
     pub progress: Arc<Mutex<ReconcileProgress>>,
 }
 
@@ -131,6 +133,7 @@ impl Default for ReconcileRequest {
             repairs: false,
             undo: None,
             preview: None,
+            keeps_unrecorded: false,
             progress: Arc::default(),
         }
     }
@@ -187,6 +190,31 @@ pub fn run<'a>(
         outcome.shorten(DIFFERENCES_LISTED);
         outcome
     })
+}
+
+/// Repairs a copy until a comparison finds nothing that it can prove to be wrong. Returns that one, with the number of repaired keys.
+pub async fn rebuild(
+    compare: impl AsyncFn(&ReconcileRequest) -> ReconcileOutcome,
+) -> ReconcileOutcome {
+    let request = ReconcileRequest {
+        repairs: true,
+        keeps_unrecorded: true,
+        ..ReconcileRequest::default()
+    };
+    let (mut repaired, mut repair_id, mut before) = (0, None, u64::MAX);
+    loop {
+        let outcome = compare(&request).await;
+        repair_id = outcome.repair_id.clone().or(repair_id);
+        // A row that the target refuses or changes would be repaired forever.
+        if outcome.repaired == 0 || outcome.differences >= before {
+            return ReconcileOutcome {
+                repaired,
+                repair_id,
+                ..outcome
+            };
+        }
+        (repaired, before) = (repaired + outcome.repaired, outcome.differences);
+    }
 }
 
 struct Run<'a> {

@@ -60,6 +60,14 @@ pub trait JobSink<Cause = BadRecord> {
         async { Ok(()) }
     }
 
+    /// Called after the claim. It may remove rows of an earlier topic, or clear the positions to copy everything again.
+    fn begin(
+        &mut self,
+        _positions: &mut Vec<InputPosition>,
+    ) -> impl Future<Output = Result<(), Self::Error>> {
+        async { Ok(()) }
+    }
+
     /// Called before the first record, with the positions at which this start continues.
     fn resume(
         &mut self,

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::print::{Keys, RowFingerprint, RowFingerprints};
-use crate::{BadRecord, Context, Error, Origin, Pending, Record, SourceOffset};
+use crate::{BadRecord, Context, Origin, Pending, Record, SourceOffset};
 
 /// How to open the end of a connector that isn't in the log.
 #[derive(Clone, Copy)]
@@ -58,14 +58,10 @@ pub trait Copied {
     }
 
     /// Begins a transaction that gives these keys the rows of these records. It deletes the keys that have no record.
-    fn rewrite<'a>(&'a mut self, _: Vec<(Origin, Record)>, _: &'a Keys) -> Pending<'a, SavedRows> {
-        Box::pin(async { Err(Error::fatal(NO_REPAIR)) })
-    }
+    fn rewrite<'a>(&'a mut self, _: Vec<(Origin, Record)>, _: &'a Keys) -> Pending<'a, SavedRows>;
 
-    /// Ends the transaction of [`Self::rewrite`].
-    fn conclude(&mut self, _commits: bool) -> Pending<'_, ()> {
-        Box::pin(async { Ok(()) })
-    }
+    /// Ends the transaction of [`Self::rewrite`]. After [`crate::Error::Retry`], the repair starts again.
+    fn conclude(&mut self, commits: bool) -> Pending<'_, ()>;
 
     /// Called when a repair has left no difference, so that the sink's warnings about missing rows can end.
     fn note_repaired(&mut self) -> Pending<'_, ()> {
@@ -73,13 +69,8 @@ pub trait Copied {
     }
 
     /// Gives these rows their earlier values in one transaction, unless they have changed since.
-    fn restore(&mut self, _: SavedRows) -> Pending<'_, UndoCounts> {
-        Box::pin(async { Err(Error::fatal(NO_REPAIR)) })
-    }
+    fn restore(&mut self, _: SavedRows) -> Pending<'_, UndoCounts>;
 }
-
-/// Why a lake isn't repaired.
-pub const NO_REPAIR: &str = "a lake has only one writer, so its rows can't be repaired one by one; let the sink copy its topics to a new table";
 
 /// The tables that a source reads.
 pub trait Captured {

@@ -22,15 +22,13 @@ pub use context::Context;
 pub use data::{Datum, Field, Kind, Schema, Value, logical};
 pub use database_url::{DATABASE_URL, UrlError, url_options};
 pub use error::{BadRecord, BadRecordKind, Error, InvalidOption};
-pub use far_end::{
-    Captured, Copied, FarEnd, NO_REPAIR, SavedRows, TargetWriter, Unchecked, UndoCounts,
-};
+pub use far_end::{Captured, Copied, FarEnd, SavedRows, TargetWriter, Unchecked, UndoCounts};
 pub use function::{Call, Caller, Function};
 pub use mainstem_security::Files;
 pub use options::{Config, OptionDef, OptionType, Properties};
 pub use print::{Effect, Heading, Keys, RowFingerprint, RowFingerprints};
 pub use record::{Header, Record, UnsentValues};
-pub use sink::{Commit, Origin, Partition, Position, Sink};
+pub use sink::{Commit, Origin, Partition, Position, RowReplacement, Sink};
 pub use source::{Batch, DriftKind, Source, SourceOffset, TopicDrift};
 pub use stages::{ConvertError, Converter, Part, Plugin, Predicate, Transform, is_called};
 pub use trial::{Finding, Sample, Tried};

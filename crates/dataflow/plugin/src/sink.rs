@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::Pending;
-use crate::error::BadRecord;
+use crate::error::{BadRecord, Error};
 use crate::record::Record;
 
 /// A partition that a task reads. If `tasks.max` changes, it may move to another task.
@@ -43,6 +43,21 @@ pub enum Commit {
     Holding(Vec<Position>),
     /// These records, all put since the previous commit, can't be stored. The positions haven't moved, and the next commit leaves the records out.
     Refused(Vec<(Origin, BadRecord)>),
+}
+
+/// Asks a sink to replace the rows that it has written for an earlier topic, in one atomic step.
+#[derive(Clone, Debug)]
+pub struct RowReplacement {
+    /// A record whose schemas show the new columns and the new key. Its values are null.
+    pub shape: Record,
+    /// The most rows that the sink can have written. `None` for a history, whose topic may have been compacted.
+    pub own_rows: Option<u64>,
+    /// The id of the new topic.
+    pub topic_id: Arc<str>,
+    /// The new rows are complete at these positions.
+    pub ends: Vec<Position>,
+    /// True if a commit has stored some of them.
+    pub has_begun: bool,
 }
 
 /// A running task of a sink connector.
@@ -121,5 +136,10 @@ pub trait Sink {
     /// SQL asks after the first claim of a new sink, unless that has returned positions.
     fn existing_rows<'a>(&'a mut self, _topic: &'a str) -> Pending<'a, Option<String>> {
         Box::pin(async { Ok(None) })
+    }
+
+    /// SQL calls this after the claim, if a view has got another key or other types.
+    fn replace_rows(&mut self, _: RowReplacement) -> Pending<'_, ()> {
+        Box::pin(async { Err(Error::fatal("this sink can't replace its rows")) })
     }
 }

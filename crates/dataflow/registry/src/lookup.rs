@@ -108,10 +108,28 @@ impl Registry {
 
     /// Soft-deletes a subject, if it has versions. Records with their ids stay readable.
     pub fn delete<'a>(&'a self, subject: &'a str) -> BoxFuture<'a, Result<(), RegistryError>> {
+        self.try_delete(subject, true)
+    }
+
+    /// Fails if [`Self::delete`] would, and changes nothing.
+    pub fn check_delete<'a>(
+        &'a self,
+        subject: &'a str,
+    ) -> BoxFuture<'a, Result<(), RegistryError>> {
+        self.try_delete(subject, false)
+    }
+
+    fn try_delete<'a>(
+        &'a self,
+        subject: &'a str,
+        writes: bool,
+    ) -> BoxFuture<'a, Result<(), RegistryError>> {
         Box::pin(async move {
             let decide = |state: &State| {
                 let subject = self.resolve(state, Operation::Delete, subject)?;
-                decide::delete::subject(state, &subject, false)
+                let mut decision = decide::delete::subject(state, &subject, false)?;
+                decision.records.retain(|_| writes);
+                Ok(decision)
             };
             match self.store.run(decide).await {
                 Err(RegistryError::SubjectNotFound(_) | RegistryError::SubjectSoftDeleted(_)) => {

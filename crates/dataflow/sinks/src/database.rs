@@ -5,26 +5,30 @@
 //!
 //! Positions are in the same database, and change in the same transaction as the rows. Each claim raises an epoch. The last statement of a commit
 //! checks the epoch. So an old worker can't commit after a claim, even if its transaction began before.
-//! [`claims`] has the stored layout of a connector's positions, and [`job_claim`] that of a SQL sink.
+//! [`claims`] has the stored layout of the positions, and [`refill`] replaces the rows of an earlier topic.
 
 pub(crate) mod action;
 pub(crate) mod audit;
 pub(crate) mod capture;
 pub(crate) mod cell;
 pub(crate) mod certificate;
+pub(crate) mod changes;
 pub(crate) mod claims;
 pub(crate) mod commit;
 pub(crate) mod definition;
 pub(crate) mod dialect;
 mod fit;
 mod identity;
-mod job_claim;
+mod job;
 mod literal;
 pub(crate) mod mysql;
 mod mysql_kind;
+pub(crate) mod old_positions;
 pub(crate) mod plan;
 mod pool;
 pub(crate) mod postgres;
+mod refill;
+mod reshape;
 mod retype;
 mod saved;
 mod scan;

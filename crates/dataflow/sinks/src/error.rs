@@ -83,7 +83,7 @@ pub enum SinkError {
     UnreadableSavedRow,
     /// A refill or a truncate would delete the rows of another sink.
     #[error(
-        "table {table} wasn't emptied, because {other} has copied another topic to it; give each sink its own table, or, if that one is gone, delete its rows from mainstem_positions or mainstem_connector_positions"
+        "table {table} wasn't emptied, because {other} has copied another topic to it; give each sink its own table, or, if that one is gone, delete its rows from mainstem_connector_positions, or from mainstem_positions if release 0.5 was its last"
     )]
     SharedTable { table: String, other: String },
     #[error(
@@ -99,6 +99,17 @@ pub enum SinkError {
         "table {table} wasn't emptied, because it refuses every new row: {cause}; correct that, or empty the table yourself, and restart the sink"
     )]
     RefillRefused { table: String, cause: String },
+    /// A refill removes only the rows that the sink has written.
+    #[error(
+        "table {table} keeps its old rows, because the new ones need it empty, and {others} of them may not be this sink's; move those elsewhere, and restart the sink"
+    )]
+    ForeignRows { table: String, others: u64 },
+    #[error("{why}")]
+    Unalterable { why: String },
+    #[error(
+        "table {table} keeps its old rows, because it can't be changed for the new ones: {cause}; correct that, or rename the table so that the sink creates a new one, and restart the sink"
+    )]
+    RefillFailed { table: String, cause: String },
     /// A column has a type that the sink can't store.
     #[error("column \"{column}\" has type {data_type}, which this sink can't store")]
     Type { column: String, data_type: String },
@@ -281,6 +292,9 @@ pub enum SinkError {
     /// Iceberg rejects the columns or partitions of a new table.
     #[error("can't create the table: {}", .0.message())]
     Definition(Box<::iceberg::Error>),
+    /// The topics that a refill compares can't be read.
+    #[error("{cause}")]
+    Input { cause: String, is_retriable: bool },
     /// The worker may not use a path.
     #[error("{0}")]
     Forbidden(String),
@@ -311,6 +325,7 @@ impl SinkError {
             Self::Tls(_) | Self::MysqlTls(_) => true,
             Self::Postgres(error) => may_pass(error),
             Self::MalformedPacket => true,
+            Self::Input { is_retriable, .. } => *is_retriable,
             Self::Mysql(error) => mysql_codes::may_pass(error),
             Self::Sqlite(error) => is_busy(error) || is_missing_row(error),
             Self::Iceberg(error) => is_retryable(error.as_ref()) || is_disk_full(error.as_ref()),
@@ -336,6 +351,31 @@ impl SinkError {
             },
             _ => self,
         }
+    }
+
+    /// For an error while a refill removes rows or alters its table.
+    pub(crate) fn in_refill(self, table: &str) -> Self {
+        let cause = match &self {
+            Self::Refused { rows } => first_cause(rows).to_owned(),
+            _ if self.is_retriable() => return self,
+            _ => self.to_string(),
+        };
+        let table = table.to_owned();
+        Self::RefillFailed { table, cause }
+    }
+
+    /// Fails if a table has more rows than its sink can have written.
+    pub fn check_own_rows(table: &str, rows: u64, own: u64) -> Result<(), Self> {
+        let (table, others) = (table.to_owned(), rows.saturating_sub(own));
+        match others {
+            0 => Ok(()),
+            _ => Err(Self::ForeignRows { table, others }),
+        }
+    }
+
+    /// True if another sink writes to a table, or if the login can't tell.
+    pub(crate) fn is_shared_table(&self) -> bool {
+        matches!(self, Self::SharedTable { .. } | Self::HiddenSinks { .. })
     }
 
     /// True if a statement has waited too long for a lock.

@@ -22,6 +22,7 @@ mod names;
 mod partition;
 mod read;
 mod remote;
+mod replace;
 mod restore;
 mod scan;
 mod snapshot;
@@ -50,7 +51,7 @@ pub use metadata::read_metadata;
 pub use partition::PartitionField;
 pub use read::{LakeTable, read_lake};
 pub use remote::RemoteCatalog;
-pub use upsert::{RowKey, Stale, Unchanged, UpsertTable, Upserts};
+pub use upsert::{LakeRepair, PrintedRows, RowKey, Stale, Unchanged, UpsertTable, Upserts};
 pub use widen::{INFERRED, is_promotion};
 
 /// The column that marks deleted rows.
@@ -59,6 +60,13 @@ pub const DELETED: &str = "_deleted";
 pub const CATALOG_FILE: &str = "catalog.db";
 /// The name that readers must use for the catalog.
 pub const CATALOG_NAME: &str = "iceberg";
+
+/// The columns that identify a row in the history of a SQL sink, if a table has them. An event that changes a key gives two rows.
+pub fn history_key(schema: &arrow_schema::Schema) -> Option<Vec<String>> {
+    let key = ["_partition", "_offset", DELETED];
+    let has_all = key.iter().all(|it| schema.index_of(it).is_ok());
+    has_all.then(|| key.map(str::to_owned).into())
+}
 
 /// Where the table is.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,7 +10,6 @@ mod error;
 mod iceberg;
 pub mod limits;
 mod objects;
-mod positions;
 mod printer;
 mod rows;
 mod topic_audit;
@@ -40,12 +39,13 @@ pub use iceberg::{Defaults, Glue, Loaded, Update, read_metadata};
 pub use iceberg::{INFERRED, LakeForm, LakeMode, is_promotion};
 pub use iceberg::{IcebergOptions, LakeTable, read_lake};
 pub use iceberg::{LakeContents, LakeWriter, TableName};
+pub use iceberg::{LakeRepair, PrintedRows, history_key};
 pub use iceberg::{RowKey, Stale, Unchanged, UpsertTable, Upserts};
 pub use objects::{
     Bucket, CredentialVendor, Listed, Objects, OptionNames, Signer, StoreError, WORKER_CREDENTIALS,
     aws_endpoint, is_store_option,
 };
 pub use printer::FingerprintBuilder;
-pub use rows::{CapturedTable, Changes, RowLayout, TableCopyJob};
+pub use rows::{CapturedTable, Changes, EarlierVersion, Refill, RowLayout, TableCopyJob};
 pub use topic_audit::TopicAudit;
 pub use topic_table::{TableAt, TopicTable};

@@ -13,7 +13,7 @@ pub struct TableCopyJob {
     pub topic: String,
     /// If the topic is deleted and created again, its id changes and its offsets start at 0.
     pub topic_id: String,
-    /// If the table is a copy of another topic, a database replaces its rows in the first commit instead of refusing. A lake always refuses.
+    /// If the table is a copy of another topic, the first commit replaces its rows instead of refusing.
     pub refills: bool,
     /// The types that columns have had before they became wider. A database's column that still has such a type gets the wider one.
     pub narrower: Vec<(String, arrow_schema::DataType)>,
@@ -59,4 +59,22 @@ pub struct Changes {
     pub rows: RecordBatch,
     /// True where a row is deleted.
     pub deleted: BooleanArray,
+}
+
+/// How a table gets rid of the rows of earlier topics.
+#[derive(Clone, Debug, Default)]
+pub struct Refill {
+    /// The versions of the input whose rows the table may have.
+    pub earlier: Vec<EarlierVersion>,
+    /// False if the table keeps its key and its types, and so only gets the rows that differ.
+    pub replaces_all: bool,
+    /// The most rows that the sink can have written. `None` for a history, whose topic may have been compacted.
+    pub rows: Option<u64>,
+}
+
+#[derive(Clone, Debug)]
+pub struct EarlierVersion {
+    pub layout: RowLayout,
+    /// Deletions of the rows that must go. Empty without a key.
+    pub stale: Vec<Changes>,
 }

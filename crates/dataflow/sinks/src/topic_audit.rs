@@ -10,11 +10,12 @@ use mainstem_plugin::{
     Files, Keys, RowFingerprint, SavedRows, TargetWriter, Unchecked, UndoCounts,
 };
 
-use crate::iceberg::DELETED;
-use crate::topic_table::by_row;
+use crate::database::changes::by_row;
+use crate::iceberg::{DELETED, LakeCopy};
 use crate::{
-    Audit, Changes, DatabaseDialect, FingerprintBuilder, IcebergOptions, LakeMode, LakeTable,
-    ReadOnlyConnection, RowLayout, SinkError, Table, TableAt,
+    Audit, Changes, DatabaseDialect, FingerprintBuilder, IcebergOptions, Lake, LakeForm, LakeMode,
+    LakeRepair, LakeTable, PrintedRows, ReadOnlyConnection, RowLayout, SinkError, Table, TableAt,
+    TableCopyJob, history_key, limits,
 };
 
 type Later<'a, T> = LocalBoxFuture<'a, Result<T, SinkError>>;
@@ -32,11 +33,17 @@ struct LakeEnd {
     /// As it was at the start.
     table: LakeTable,
     printer: FingerprintBuilder,
+    key: Vec<String>,
+    copy: LakeCopy,
+    job: TableCopyJob,
+    repair: LakeRepair,
+    /// Opened for a repair.
+    writer: Option<Lake>,
     batches: Option<BoxStream<'static, Result<RecordBatch, SinkError>>>,
 }
 
 impl TopicAudit {
-    pub fn open<'a>(at: &'a TableAt, layout: &'a RowLayout) -> Later<'a, Self> {
+    pub fn open<'a>(at: &'a TableAt, job: TableCopyJob, layout: &'a RowLayout) -> Later<'a, Self> {
         Box::pin(async move {
             let (dialect, survey, name) = match at {
                 TableAt::Sqlite { path, table } => (
@@ -55,7 +62,7 @@ impl TopicAudit {
                     table,
                 ),
                 TableAt::Lake { table, files, form } => {
-                    return Self::of_lake(table, files, (layout, form.mode)).await;
+                    return Self::of_lake((table, files), job, (layout, form)).await;
                 }
             };
             let mut audit = Audit::of(survey).ok_or_else(|| SinkError::NoTable {
@@ -68,22 +75,33 @@ impl TopicAudit {
     }
 
     async fn of_lake(
-        options: &IcebergOptions,
-        files: &Files,
-        (layout, mode): (&RowLayout, LakeMode),
+        (options, files): (&IcebergOptions, &Files),
+        job: TableCopyJob,
+        (layout, form): (&RowLayout, &LakeForm),
     ) -> Result<Self, SinkError> {
         let mut columns = Vec::from_iter(layout.schema.fields().iter().map(|it| it.name().clone()));
-        let mut key = Vec::from_iter(layout.primary_key.iter().map(|at| columns[*at].clone()));
-        if mode == LakeMode::Append {
-            key.clear();
-            columns.push(DELETED.to_owned());
-        }
-        let name = format!("{}.{}", options.namespace, options.table);
+        let copy = LakeCopy::new(options, layout, form);
+        let table = LakeTable::open(options, files).await?;
+        let (key, keys_max) = match form.mode {
+            LakeMode::Upsert { keys_max } => (copy.id_columns.clone(), keys_max),
+            LakeMode::Append => {
+                columns.push(DELETED.to_owned());
+                (
+                    history_key(table.schema()).unwrap_or_default(),
+                    limits::UPSERT_KEYS_MAX,
+                )
+            }
+        };
         Ok(Self(End::Lake(Box::new(LakeEnd {
             options: options.clone(),
             files: files.clone(),
-            table: LakeTable::open(options, files).await?,
-            printer: FingerprintBuilder::new(&name, columns, &key),
+            printer: FingerprintBuilder::new(&copy.table.to_string(), columns, &key),
+            repair: LakeRepair::new(keys_max),
+            writer: None,
+            table,
+            key,
+            copy,
+            job,
             batches: None,
         }))))
     }
@@ -115,11 +133,11 @@ impl TopicAudit {
                     .data_type();
                 columns.push((field.name(), arrow_cast::cast(column, stored)?));
             }
+            // A history has a row for a deletion.
+            let is_deleted = |row| !lake.copy.id_columns.is_empty() && changes.deleted.value(row);
             Ok(lake
                 .printer
-                .prints(&RecordBatch::try_from_iter(columns)?, &|row| {
-                    changes.deleted.value(row)
-                })?)
+                .prints(&RecordBatch::try_from_iter(columns)?, &is_deleted)?)
         })
     }
 
@@ -161,26 +179,38 @@ impl TopicAudit {
         }
     }
 
-    /// See [`Audit::rewrite`]. `None` for a lake, which can't be repaired.
-    pub fn rewrite<'a>(
-        &'a mut self,
-        changes: &'a Changes,
-        keys: &'a Keys,
-    ) -> Later<'a, Option<SavedRows>> {
+    /// See [`Audit::rewrite`] and [`LakeRepair::rewrite`].
+    pub fn rewrite<'a>(&'a mut self, changes: &'a Changes, keys: &'a Keys) -> Later<'a, SavedRows> {
         Box::pin(async move {
-            let End::Database(audit, table) = &mut self.0 else {
-                return Ok(None);
+            if let End::Database(audit, table) = &mut self.0 {
+                let changes = by_row(&table[0], changes)?;
+                return audit.rewrite(table, &changes, keys).await;
+            }
+            let prints = Vec::from_iter(self.expect(changes).await?.into_iter().enumerate());
+            let End::Lake(end) = &mut self.0 else {
+                unreachable!("a database has returned");
             };
-            let changes = by_row(&table[0], changes)?;
-            audit.rewrite(table, &changes, keys).await.map(Some)
+            let lake = end.connect().await?;
+            let lake = end.writer.insert(lake);
+            let rows = end.copy.rows(&end.copy.load(lake).await?, changes)?;
+            let (name, changes) = (end.copy.table.to_string(), [PrintedRows { rows, prints }]);
+            Ok(vec![
+                end.repair
+                    .rewrite(lake, (&name, &end.key), &changes, keys)
+                    .await?,
+            ])
         })
     }
 
-    /// See [`Audit::restore`]. `None` for a lake.
-    pub fn restore(&mut self, rows: SavedRows) -> Later<'_, Option<UndoCounts>> {
+    /// See [`Audit::restore`] and [`LakeRepair::restore`].
+    pub fn restore(&mut self, rows: SavedRows) -> Later<'_, UndoCounts> {
         match &mut self.0 {
-            End::Database(audit, _) => Box::pin(async { audit.restore(rows).await.map(Some) }),
-            End::Lake(_) => Box::pin(async { Ok(None) }),
+            End::Database(audit, _) => audit.restore(rows),
+            End::Lake(end) => Box::pin(async move {
+                let saved = rows.first().ok_or(SinkError::UnreadableSavedRow)?;
+                let mut lake = end.connect().await?;
+                end.repair.restore(&mut lake, saved).await
+            }),
         }
     }
 
@@ -194,7 +224,16 @@ impl TopicAudit {
     pub fn conclude(&mut self, commits: bool) -> Later<'_, ()> {
         match &mut self.0 {
             End::Database(audit, _) => audit.conclude(commits),
-            End::Lake(_) => Box::pin(async { Ok(()) }),
+            End::Lake(end) => Box::pin(async move {
+                let lake = end.writer.as_mut().ok_or(SinkError::Unclaimed)?;
+                end.repair.conclude(lake, commits).await
+            }),
         }
+    }
+}
+
+impl LakeEnd {
+    async fn connect(&mut self) -> Result<Lake, SinkError> {
+        Lake::for_job(&self.options, &self.files, self.job.clone()).await
     }
 }

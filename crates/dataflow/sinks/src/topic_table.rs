@@ -6,11 +6,11 @@ use std::sync::Arc;
 use futures::future::{BoxFuture, LocalBoxFuture};
 use mainstem_plugin::{Files, Partition, Position};
 
-use crate::database::tables::Owner;
+use crate::database::changes::by_row;
 use crate::iceberg::LakeCopy;
 use crate::{
-    Action, AllowedDdl, Changes, Database, DatabaseDialect, DatabaseValue, IcebergOptions, Lake,
-    LakeForm, MysqlServer, PostgresServer, RowChange, RowLayout, SinkError, Table, TableCopyJob,
+    AllowedDdl, Changes, Database, DatabaseDialect, IcebergOptions, Lake, LakeForm, MysqlServer,
+    PostgresServer, Refill, RowLayout, SinkError, Table, TableCopyJob,
 };
 
 /// Where a table is. It is created if it doesn't exist.
@@ -44,11 +44,29 @@ pub struct TopicTable {
     writer: Option<Writer>,
     /// The name of the table, if the last claim found positions but no rows.
     emptied: Option<String>,
+    partitions: Vec<Arc<Partition>>,
+    /// Without it, a refill empties the table.
+    refill: Option<Refill>,
+    removal: Removal,
+}
+
+/// What becomes of the rows that the table has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Removal {
+    None,
+    /// The next write removes them: all for a truncate event, or else those of an earlier topic.
+    Due {
+        is_truncate: bool,
+    },
+    /// The open transaction has removed them. `is_bare` until it has a new row.
+    Begun {
+        is_bare: bool,
+    },
 }
 
 enum Writer {
-    Database(Box<Database>, Table),
-    Lake(Lake, Box<LakeCopy>),
+    Database(Box<Database>, Box<Table>),
+    Lake(Box<Lake>, Box<LakeCopy>),
 }
 
 impl TopicTable {
@@ -59,7 +77,15 @@ impl TopicTable {
             layout,
             writer: None,
             emptied: None,
+            partitions: Vec::new(),
+            refill: None,
+            removal: Removal::None,
         }
+    }
+
+    /// Tells it which rows the sink has written for earlier topics. Call it before the claim.
+    pub fn set_refill(&mut self, refill: Refill) {
+        self.refill = Some(refill);
     }
 
     /// Connects, takes the job over from any other worker, and creates or widens the table. Returns the stored positions.
@@ -68,25 +94,22 @@ impl TopicTable {
         partitions: &'a [Arc<Partition>],
     ) -> BoxFuture<'a, Result<Vec<Position>, SinkError>> {
         Box::pin(async move {
-            self.writer = None;
+            (self.writer, self.partitions) = (None, partitions.to_vec());
             let mut writer = self.connect().await?;
             let positions = match &mut writer {
-                Writer::Database(database, table) => {
-                    database.check(table, &self.layout).await?;
-                    let positions = database.claim(partitions).await?;
-                    database.fit(table, true, AllowedDdl::JOB).await?;
-                    table.check_columns()?;
-                    if positions.is_empty() {
-                        database.note_empty_start(table).await?;
-                    }
-                    positions
-                }
+                Writer::Database(database, table) => self.claim_table(database, table).await?,
                 Writer::Lake(lake, copy) => {
                     let positions = lake.claim(partitions).await?;
-                    copy.prepare(lake).await?;
-                    positions
+                    let refill = self.refill.as_ref().filter(|_| positions.is_empty());
+                    copy.prepare(lake, refill).await?;
+                    refill.is_none().then_some(positions)
                 }
             };
+            self.removal = match positions {
+                Some(_) => Removal::None,
+                None => Removal::Due { is_truncate: false },
+            };
+            let positions = positions.unwrap_or_default();
             let is_emptied = positions.iter().any(|it| it.next > 0) && writer.is_empty().await?;
             self.emptied = is_emptied.then(|| writer.table());
             self.writer = Some(writer);
@@ -94,29 +117,78 @@ impl TopicTable {
         })
     }
 
-    /// True if the next commit replaces all rows, because they are those of an earlier topic.
+    /// `None` if the table has the rows of an earlier topic.
+    async fn claim_table(
+        &mut self,
+        database: &mut Database,
+        table: &mut Table,
+    ) -> Result<Option<Vec<Position>>, SinkError> {
+        let replaces_all = self.refill.as_ref().is_some_and(|it| it.replaces_all);
+        if !replaces_all {
+            database.check(table, &self.layout).await?;
+        }
+        let positions = database
+            .claim_job((&self.job, table), &self.partitions)
+            .await?;
+        match &positions {
+            // The refill's transaction alters the table.
+            None if replaces_all => return Ok(None),
+            None if self.refill.is_none() => {
+                table.misfit(&self.layout).map_or(Ok(()), Err)?;
+                database.check_unshared(table).await?;
+            }
+            Some(stored) if replaces_all => {
+                // A crash may have come between the refill's commit and its swap.
+                if !stored.is_empty() {
+                    database.swap((&self.job, table)).await?;
+                }
+                database.check(table, &self.layout).await?;
+            }
+            _ => {}
+        }
+        database.fit(table, true, AllowedDdl::JOB).await?;
+        table.check_columns()?;
+        database.name(table).await?;
+        for earlier in self.refill.iter().flat_map(|it| &it.earlier) {
+            table.clear_dropped(&earlier.layout);
+        }
+        Ok(positions)
+    }
+
+    /// True if the next commit removes rows: those of an earlier topic, or all for a truncate event.
     pub fn is_refilling(&self) -> bool {
-        matches!(&self.writer, Some(Writer::Database(database, _)) if database.is_refilling())
+        self.removal != Removal::None
     }
 
     /// True for a table in a database that no other sink writes to.
     pub fn may_truncate(&mut self) -> BoxFuture<'_, Result<bool, SinkError>> {
         Box::pin(async move {
-            match &mut self.writer {
-                Some(Writer::Database(database, _)) => database.may_truncate().await,
-                _ => Ok(false),
+            let Some(Writer::Database(database, table)) = &mut self.writer else {
+                return Ok(false);
+            };
+            match database.check_unshared(table).await {
+                Err(error) if error.is_shared_table() => Ok(false),
+                checked => checked.map(|()| true),
             }
         })
     }
 
-    /// Makes the next commit replace all rows. If that isn't allowed any more, the job must claim again.
+    /// Makes the next commit replace all rows, including those of its earlier parts. If that isn't allowed any more, the job must claim again.
     pub fn truncate(&mut self) -> BoxFuture<'_, Result<(), SinkError>> {
         Box::pin(async move {
-            match (self.may_truncate().await?, &mut self.writer) {
-                (true, Some(Writer::Database(database, _))) => database.truncate().await,
-                _ => Err(SinkError::Unclaimed),
+            if !self.may_truncate().await? {
+                return Err(SinkError::Unclaimed);
             }
+            if self.removal != (Removal::Due { is_truncate: false }) {
+                self.removal = Removal::Due { is_truncate: true };
+            }
+            Ok(())
         })
+    }
+
+    /// True if the last claim found positions but no rows.
+    pub fn is_emptied(&self) -> bool {
+        self.emptied.is_some()
     }
 
     /// True if the last claim found positions but no rows, in a table whose rows the input can delete.
@@ -133,7 +205,7 @@ impl TopicTable {
     pub fn warning(&self) -> Option<String> {
         let job = &self.job.name;
         let emptied = self.emptied.iter().map(|table| format!(
-            "table {table} was empty when the sink continued after its earlier rows; to copy the topic from its start, drop the table, then RESTART {job}"
+            "table {table} was empty when the sink continued after its earlier rows; to copy the topic from its start: REBUILD {job}"
         ));
         let of_writer = match &self.writer {
             Some(Writer::Database(_, table)) => [table.key_warning(), None],
@@ -151,7 +223,7 @@ impl TopicTable {
             let writer = self.writer.as_mut().ok_or(SinkError::Unclaimed)?;
             let has_other = match writer {
                 Writer::Database(database, table) => {
-                    database.has_other_copy(!table.key().is_empty()).await?
+                    database.has_other_copy((&self.job, table)).await?
                 }
                 Writer::Lake(lake, copy) => copy.load(lake).await?.has_other_copy(&self.job),
             };
@@ -194,7 +266,25 @@ impl TopicTable {
             let wanted = self.layout.schema.fields().iter().map(|it| it.data_type());
             assert!(found.eq(wanted), "rows have the columns of the layout");
             let mut writer = self.writer.take().ok_or(SinkError::Unclaimed)?;
-            let written = writer.store(changes, positions).await;
+            // A refill from an empty topic must leave a trace, and be fenced.
+            let start = |it: &Arc<Partition>| Position {
+                partition: it.clone(),
+                next: 0,
+            };
+            let starts = Vec::from_iter(self.partitions.iter().map(start));
+            let positions = positions.map(|it| if it.is_empty() { &starts[..] } else { it });
+            let written = match &mut writer {
+                Writer::Database(database, table) => {
+                    self.write((database, table), changes, positions).await
+                }
+                Writer::Lake(lake, copy) => {
+                    let positions = positions.expect("a lake takes no parts");
+                    copy.commit(lake, changes, positions).await
+                }
+            };
+            if written.is_ok() && positions.is_some() {
+                self.removal = Removal::None;
+            }
             if let Ok(()) | Err(SinkError::Refused { .. }) = written {
                 self.writer = Some(writer);
             }
@@ -208,28 +298,83 @@ impl TopicTable {
         })
     }
 
-    async fn connect(&mut self) -> Result<Writer, SinkError> {
-        let job = self.job.clone();
-        let (columns, database) = match &self.at {
-            TableAt::Sqlite { path, table } => (
-                Table::of_layout(DatabaseDialect::Sqlite, table, &self.layout)?,
-                Database::sqlite_for(path, Owner::Job { job, table }).await?,
-            ),
-            TableAt::Mysql { server, table } => (
-                Table::of_layout(DatabaseDialect::Mysql, table, &self.layout)?,
-                Database::mysql_for(server, Owner::Job { job, table }).await?,
-            ),
-            TableAt::Postgres { server, table } => (
-                Table::of_layout(DatabaseDialect::Postgres, table, &self.layout)?,
-                Database::postgres_for(server, Owner::Job { job, table }).await?,
-            ),
-            TableAt::Lake { table, files, form } => {
-                let lake = Lake::for_job(table, files, job)?;
-                let copy = LakeCopy::new(table, &self.layout, form);
-                return Ok(Writer::Lake(lake, Box::new(copy)));
-            }
+    async fn write(
+        &mut self,
+        (database, table): (&mut Database, &mut Table),
+        changes: &Changes,
+        positions: Option<&[Position]>,
+    ) -> Result<(), SinkError> {
+        if let Removal::Due { is_truncate } = self.removal {
+            let is_bare = match self.refill.as_ref().filter(|_| !is_truncate) {
+                Some(refill) => {
+                    database
+                        .begin_refill((&self.job, table), &self.layout, refill)
+                        .await?;
+                    refill.replaces_all
+                }
+                None => database.empty(table).await?,
+            };
+            self.removal = Removal::Begun { is_bare };
+        }
+        if self.is_refilling() && positions.is_some() {
+            database.forget_other_topics(&self.job).await?;
+        }
+        let (tables, rows) = (std::slice::from_ref(&*table), by_row(table, changes)?);
+        let stored = match positions {
+            Some(positions) => database.commit(tables, &rows, positions).await,
+            None => database.write_part(tables, &rows).await,
         };
-        Ok(Writer::Database(Box::new(database), columns))
+        match (&stored, &mut self.removal) {
+            // The caller would send them to the DLQ, and commit the empty table.
+            (Err(SinkError::Refused { rows: refused }), Removal::Begun { is_bare: true })
+                if refused.len() >= rows.len() =>
+            {
+                let cause = refused
+                    .first()
+                    .map(|it| it.cause.clone())
+                    .unwrap_or_default();
+                let table = self.table()?.name;
+                return Err(SinkError::RefillRefused { table, cause });
+            }
+            (Ok(()), Removal::Begun { is_bare }) => *is_bare &= rows.is_empty(),
+            _ => {}
+        }
+        if stored.is_ok() && positions.is_some() && self.is_refilling() {
+            let mut own = self.table()?;
+            if own.name != table.name {
+                database.swap((&self.job, &mut own)).await?;
+                *table = own;
+            }
+        }
+        stored
+    }
+
+    /// The table in a database, before its columns are read.
+    fn table(&self) -> Result<Table, SinkError> {
+        let (dialect, name) = match &self.at {
+            TableAt::Sqlite { table, .. } => (DatabaseDialect::Sqlite, table),
+            TableAt::Mysql { table, .. } => (DatabaseDialect::Mysql, table),
+            TableAt::Postgres { table, .. } => (DatabaseDialect::Postgres, table),
+            TableAt::Lake { .. } => unreachable!("a lake has a writer of its own"),
+        };
+        Ok(Table::of_layout(dialect, name, &self.layout)?.widening_only(&self.job.narrower))
+    }
+
+    async fn connect(&mut self) -> Result<Writer, SinkError> {
+        if let TableAt::Lake { table, files, form } = &self.at {
+            let lake = Lake::for_job(table, files, self.job.clone()).await?;
+            let copy = LakeCopy::new(table, &self.layout, form);
+            return Ok(Writer::Lake(Box::new(lake), Box::new(copy)));
+        }
+        let table = self.table()?;
+        let owner = Database::sql_sink(&self.job.name, &table.name);
+        let database = match &self.at {
+            TableAt::Sqlite { path, .. } => Database::sqlite(path, &owner),
+            TableAt::Mysql { server, .. } => Database::mysql(server, &owner),
+            TableAt::Postgres { server, .. } => Database::postgres(server, &owner),
+            TableAt::Lake { .. } => unreachable!("it has returned"),
+        };
+        Ok(Writer::Database(Box::new(database.await?), Box::new(table)))
     }
 }
 
@@ -247,59 +392,4 @@ impl Writer {
             Self::Lake(lake, copy) => Ok(!copy.load(lake).await?.has_rows().await?),
         }
     }
-
-    async fn store(
-        &mut self,
-        changes: &Changes,
-        positions: Option<&[Position]>,
-    ) -> Result<(), SinkError> {
-        match self {
-            Self::Database(database, table) => {
-                let stored = async {
-                    let (tables, rows) = (std::slice::from_ref(&*table), by_row(table, changes)?);
-                    match positions {
-                        Some(positions) => database.commit(tables, &rows, positions).await,
-                        None => database.write_part(tables, &rows).await,
-                    }
-                };
-                let stored = stored.await;
-                // The caller would send them to the DLQ, and commit the empty table.
-                if let Err(SinkError::Refused { rows }) = &stored
-                    && let Some(first) = rows.first()
-                    && rows.len() >= changes.rows.num_rows()
-                    && database.would_only_empty(table).await?
-                {
-                    let (table, cause) = (table.name.clone(), first.cause.clone());
-                    return Err(SinkError::RefillRefused { table, cause });
-                }
-                stored
-            }
-            Self::Lake(lake, copy) => {
-                let positions = positions.expect("a lake takes no parts");
-                copy.commit(lake, changes, positions).await
-            }
-        }
-    }
-}
-
-pub(crate) fn by_row<'a>(
-    table: &Table,
-    changes: &'a Changes,
-) -> Result<Vec<RowChange<'a>>, SinkError> {
-    let columns = changes.rows.columns();
-    let change = |row| {
-        Ok(RowChange {
-            table: 0,
-            action: match changes.deleted.value(row) {
-                true if table.key().is_empty() => return Err(SinkError::NoKey),
-                true => Action::Delete,
-                false => table.write_action(),
-            },
-            cells: columns
-                .iter()
-                .map(|column| DatabaseValue::at(column, row))
-                .collect(),
-        })
-    };
-    (0..changes.rows.num_rows()).map(change).collect()
 }

@@ -54,6 +54,8 @@ pub const SINK_ROWS_MAX: usize = 100_000;
 /// The same for the commit that replaces all rows of a table, and the bytes of its records.
 pub const REFILL_ROWS_MAX: usize = 1_000_000;
 pub const REFILL_BYTES_MAX: usize = 256 << 20;
+/// The rows of an earlier topic that a refill compares. Each takes about 50 bytes of memory, and a stale one its key too.
+pub const EARLIER_KEYS_MAX: usize = 20_000_000;
 /// The memory for a row group of a result that is written as Parquet.
 pub const EXPORT_GROUP_BYTES: usize = 16 << 20;
 /// A query builds an index for later scans if it has read so many records, and so many for each row.

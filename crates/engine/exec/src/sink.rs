@@ -2,6 +2,7 @@
 
 mod connected;
 mod direct;
+mod earlier;
 mod ends;
 mod lake_catalog;
 mod lake_form;
@@ -9,6 +10,7 @@ mod last_records;
 mod options;
 mod plan;
 mod records;
+mod refill;
 mod server;
 #[cfg(test)]
 mod tests;
@@ -16,6 +18,7 @@ mod versions;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use datafusion::arrow::array::RecordBatch;
@@ -29,15 +32,15 @@ use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_security::Files;
 use mainstem_sinks::{
-    Changes, IcebergOptions, LakeForm, RowLayout, SinkError, TableAt, TableCopyJob, TopicTable,
-    is_promotion,
+    Changes, IcebergOptions, LakeForm, RowLayout, SinkError, TableAt, TableCopyJob, is_promotion,
 };
 
 use self::connected::{Connected, Connection};
 use self::direct::Direct;
+pub use self::earlier::EarlierRows;
 pub use self::lake_catalog::LakeCatalog;
 use self::plan::{Plan, System};
-use self::records::Records;
+pub use self::refill::SinkRequest;
 use self::server::Server;
 use crate::grants::job_grants;
 use crate::secret::{Reference, SecretUrl};
@@ -88,8 +91,8 @@ pub struct SinkJob {
     refills: bool,
     /// True if a new table in PostgreSQL gets `timestamptz` columns.
     has_zoned_times: bool,
-    /// See `Definition::refills_from`.
-    refills_from: Option<String>,
+    request: SinkRequest,
+    is_settled: Arc<AtomicBool>,
     /// See `Definition::narrower`.
     pub narrower: Vec<(String, ColumnType)>,
     /// See [`mainstem_sinks::default_ssl_mode`].
@@ -104,15 +107,6 @@ pub struct SinkJob {
 }
 
 impl SinkJob {
-    /// Lets a sink that was rebuilt refill its target. `from` is the id of the topic for which it may do so.
-    pub fn refilling(self, is_rebuilt: bool, from: Option<String>) -> Self {
-        Self {
-            refills: self.refills || is_rebuilt,
-            refills_from: from,
-            ..self
-        }
-    }
-
     /// True if another sink writes to the same table.
     pub fn has_same_table(&self, other: &Self) -> bool {
         match (&self.target, &other.target) {
@@ -229,20 +223,18 @@ impl SinkJob {
         }
     }
 
-    /// Runs again at each retry, so it notices new links.
-    fn open(&self, topic_id: String, files: &Files) -> Result<TopicTable, SinkError> {
+    fn copy_job(&self, topic_id: String) -> TableCopyJob {
         let narrower = self.narrower.iter();
-        let job = TableCopyJob {
+        TableCopyJob {
             name: self.name.clone(),
             topic: self.from.topic.clone(),
-            refills: self.refills && self.refills_from.as_ref() == Some(&topic_id),
+            refills: self.refills && self.request.refills_from.as_ref() == Some(&topic_id),
             topic_id,
             upstream: self.upstream.clone(),
             narrower: narrower
                 .map(|(name, it)| (name.clone(), it.flat().arrow()))
                 .collect(),
-        };
-        Ok(TopicTable::new(self.table_at(files)?, job, self.layout()))
+        }
     }
 
     /// The server of its database, if this machine has the secrets of its URL.
@@ -259,6 +251,7 @@ impl SinkJob {
         mainstem_sinks::DatabaseServer::of_url(&url.resolve(files).ok()?, roots)
     }
 
+    /// Runs again at each retry, so it notices new links.
     fn table_at(&self, files: &Files) -> Result<TableAt, SinkError> {
         let permit = |path: &Path| files.permit_path(path).map_err(SinkError::Forbidden);
         Ok(match &self.target {
@@ -344,11 +337,12 @@ impl SinkJob {
                 id: job.id(),
                 plan,
                 connector: plan.system.connector(),
-                records: Records::new(&plan.table, &self.from, plan.form, self.is_history),
+                records: self.records(plan),
                 interval: self.interval,
                 keeps_rows: self.keeps_rows,
                 registry: &registry,
                 files: &files,
+                sink: Some((&self, &connections)),
             };
             let versions = || versions::SinkVersions::new(&self, (&connections, &registry));
             let sink = || Connected::new(&to, self.decoder(), versions());

@@ -107,7 +107,12 @@ pub enum Statement {
         create: Box<Parsed>,
         consent: Option<ReplaceConsent>,
     },
-    /// `REBUILD`: replaces a view by the same query, computed from the start.
+    /// `ALTER SINK name OWNER TO user`
+    ChangeOwner {
+        name: Name,
+        user: String,
+    },
+    /// `REBUILD`: computes a view again, or repairs the target of a sink or the topic of a captured table.
     Rebuild {
         name: Name,
         consent: Option<ReplaceConsent>,

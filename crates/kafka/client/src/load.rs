@@ -70,7 +70,7 @@ impl TopicLoad {
         load.roll_back().await?;
         let copy = format!("{REPLACED_PREFIX}{topic}");
         match saved::save(&mut load, &copy, &[("retention.ms", "-1")]).await {
-            Ok(0) => {}
+            Ok(None) => {}
             Ok(_) => {
                 load.end().await?;
                 load.append(&[saved::done(&copy.as_str().into())]).await?;

@@ -404,7 +404,7 @@ fn adding_a_field_and_replaying_work() {
 
 #[test]
 fn repairing_a_sink_works() {
-    check("docs/how-to/repair-a-sink.md", 0);
+    check("docs/reconcile.md", 2);
 }
 
 #[test]

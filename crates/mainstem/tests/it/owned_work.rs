@@ -62,6 +62,55 @@ fn scene(dir: &Path) -> Secured {
 
 #[test]
 #[ignore = "slow: `cargo tests` runs all tests"]
+fn the_owner_of_a_view_and_its_sink_needs_no_admin() {
+    let dir = tempfile::tempdir().unwrap();
+    let secured = scene(dir.path());
+    let options = format!(
+        "sql --command-config {}/admin.properties",
+        dir.path().display()
+    );
+    let refusal = |statement: &str| run(secured.user("olga", &options), statement).err;
+    let file = dir.path().join("files/live.db");
+    let sink = format!(
+        "CREATE SINK s FROM v WITH (connector = 'sqlite', path = '{}')",
+        file.display()
+    );
+    let change = "CREATE OR REPLACE CONFIRMED MATERIALIZED VIEW v AS SELECT -n AS m, count(*) AS c FROM orders GROUP BY 1";
+    sql(
+        &secured,
+        "olga",
+        "CREATE MATERIALIZED VIEW v AS SELECT n, count(*) AS c FROM orders GROUP BY n",
+    );
+    admin_sql(&secured, &sink);
+    for statement in [&sink, change, "REBUILD s", "ALTER SINK s OWNER TO olga"] {
+        assert!(refusal(statement).contains("admin"), "{statement}");
+    }
+    let typo = run(secured.admin("sql"), "ALTER SINK s OWNER TO ogla").err;
+    assert!(typo.contains("s keeps its owner"), "{typo}");
+    admin_sql(&secured, "ALTER SINK s OWNER TO olga");
+    sql(&secured, "olga", change);
+    let database = rusqlite::Connection::open(file).unwrap();
+    let keys = || database.query_one("SELECT sum(m) FROM s", [], |row| row.get::<_, i64>(0));
+    until("the new row", || keys() == Ok(-1));
+    database.execute("UPDATE s SET c = 7", []).unwrap();
+    sql(&secured, "olga", "REBUILD s");
+    assert_eq!(
+        database.query_one("SELECT c FROM s", [], |row| row.get(0)),
+        Ok(1)
+    );
+    assert!(
+        refusal(
+            &sink
+                .replace("live", "other")
+                .replace("CREATE", "CREATE OR REPLACE")
+        )
+        .contains("admin")
+    );
+    sql(&secured, "olga", "DROP SINK s");
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn work_has_the_quotas_and_the_rights_of_its_owner() {
     let dir = tempfile::tempdir().unwrap();
     let secured = scene(dir.path());

@@ -7,16 +7,16 @@ use mainstem_pipeline::deploy::{Consent, DeployError, DeployTarget, Endpoints};
 use mainstem_pipeline::{Folder, Pipeline, Vars};
 use tempfile::TempDir;
 
-use crate::connect::{start, until};
+use crate::connect::{JSON, request, start, until};
 use crate::node::{Done, Node, run};
 use crate::sql_jobs::await_jobs;
 
 const YAML: &str = "name: shop
-vars: {least: 0, segment: 1000000, class: FileStreamSink}
+vars: {least: 0, interval: 1, segment: 1000000, class: FileStreamSink}
 topics:
   orders: {partitions: 2, key: id, schema: order.json, contract: divert, config: {segment.ms: '${segment}'}}
 sinks:
-  live: {from: large, connector: sqlite, path: live.db, refill: true}
+  live: {from: large, connector: sqlite, path: live.db, refill: true, commit.interval.ms: '${interval}'}
   file: {connector.class: '${class}', topics: orders, file: out.txt, key.converter: StringConverter, value.converter: StringConverter}
 quality:
   orders: [range: {column: id, max: 2}, freshness: 1h]
@@ -118,16 +118,15 @@ fn a_pipeline_is_planned_changed_repaired_and_deleted() {
         "{\"id\":1}\n{\"id\":2}\n{\"id\":3}\nbroken\n",
     );
     await_rows(dir.path(), "1,2,3");
-    let refill = "sink live would delete all rows of its table";
-    check(run("plan shop --var least=1"), 1, refill);
-    check(run("plan shop --var least=1 --allow-data-loss"), 0, refill);
-    check(run("apply shop --var least=1"), 1, refill);
-    await_rows(dir.path(), "1,2,3");
+    node.run_with(&["sql", "-e", "PAUSE live"], "");
+    check(run("apply shop --var least=1"), 0, "change view large");
     check(
-        run("apply shop --var least=1 --allow-data-loss"),
-        0,
-        "change view large",
+        run("apply shop --var least=1 --var interval=5"),
+        1,
+        "hasn't got the rows of its changed view yet",
     );
+    await_rows(dir.path(), "1,2,3");
+    node.run_with(&["sql", "-e", "RESUME live"], "");
     await_rows(dir.path(), "2,3");
     until("the violation", || {
         run("status shop").out.contains("violations: 1")
@@ -284,6 +283,15 @@ fn a_view_in_avro_can_change_its_types() {
     }
     // This version has no rows, so the old one stays, and so does its schema.
     check(apply("1 / (id - 7)"), 1, "has no rows");
+    // The switch would have to delete this subject.
+    let freeze = r#"PUT /mode/v-value {"mode":"READONLY"}"#;
+    assert!(request(node.url("registry").unwrap(), freeze, JSON).ends_with(" 200"));
+    std::thread::scope(|scope| {
+        let applied = scope.spawn(|| apply("'text'"));
+        await_jobs(&node, "read-only");
+        check(query("CANCEL v"), 0, "");
+        assert_eq!(applied.join().unwrap().code, Some(1));
+    });
     let reader = "CREATE SOURCE r WITH (topic = 'v', format = 'avro'); SELECT c FROM r";
     check(query(reader), 0, "true");
 }

@@ -280,7 +280,7 @@ fn an_undo_restores_whole_rows_unless_they_have_changed() {
 }
 
 #[test]
-fn a_sink_reports_the_rows_that_lack_a_late_column_until_they_are_repaired() {
+fn a_sink_fills_a_late_column_by_itself_and_keeps_the_rows_of_others() {
     let shop = Shop::new("");
     shop.send("items", "1={'id':1,'a':2,'b':3}");
     shop.sql_sink();
@@ -292,25 +292,13 @@ fn a_sink_reports_the_rows_that_lack_a_late_column_until_they_are_repaired() {
         let last = definitions.lines().rfind(|it| it.contains("CREATE SINK"));
         last.unwrap().contains(r#""late_columns":[""#)
     };
-    let sql = |script: &str| {
-        let done = shop.node.run_with(&["sql", "--wait"], script);
-        assert_eq!(done.code, Some(0), "{done:?}");
-        done.err
-    };
-    sql("SELECT * FROM items");
-    let said = sql("ALTER TABLE items ADD COLUMN b BIGINT");
-    assert!(said.contains(r#"NULL in the new column "b""#), "{said}");
-    until("the difference", || {
-        shop.node.run("status").out.contains("1 difference as of")
-    });
-    assert!(has_late_columns());
-    shop.check("s --repair", 0, "1,2,3");
-    // No record has this column, so the comparison after the start finds no difference.
-    sql("ALTER TABLE items ADD COLUMN c BIGINT");
-    until("the end of the comparisons", || !has_late_columns());
-    // An alert that has fired ends minutes later, so this looks only at the sink's line.
-    until("a sink without differences", || {
-        let status = shop.node.run("status").out;
-        status.contains("sink\ts\trunning") && !status.contains("difference as of")
-    });
+    shop.wait_for("1,2");
+    shop.change("INSERT INTO t VALUES (9, 9)");
+    let done = shop
+        .node
+        .run_with(&["sql"], "ALTER TABLE items ADD COLUMN b BIGINT");
+    assert_eq!(done.code, Some(0), "{done:?}");
+    shop.wait_for("1,2,3 9,9,");
+    until("the end of the repair", || !has_late_columns());
+    shop.check("s --undo", 0, "1,2, 9,9,");
 }

@@ -112,8 +112,9 @@ fn a_replacement_rebuilds_its_readers() {
     let dir = tempfile::tempdir().unwrap();
     play(dir.path(), include_str!("sql_statements/replace.txt"));
     let copy = rusqlite::Connection::open(dir.path().join("live.db")).unwrap();
-    let rows = copy.query_row("SELECT group_concat(k || n) FROM s", [], |row| row.get(0));
-    assert_eq!(rows, Ok("c30".to_owned()));
+    let all = "SELECT group_concat(k || n ORDER BY k) FROM s";
+    let rows = copy.query_row(all, [], |row| row.get(0));
+    assert_eq!(rows, Ok("a10,b20,c30".to_owned()));
     let sum = copy.query_row("SELECT sum(id + n) FROM report", [], |row| row.get(0));
     assert_eq!(sum, Ok(6_000_000_016_i64));
 }

@@ -69,6 +69,7 @@ pub struct KeptTask {
     pub trace: Option<String>,
     pub problems: Vec<Problem>,
     pub metrics: TaskMetrics,
+    pub reconciled: Option<mainstem_jobs::reconcile::ReconcileOutcome>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -235,6 +236,7 @@ impl DeclaredConnectors {
                 },
                 trace: report.trace,
                 problems: report.problems,
+                reconciled: report.reconciled,
                 metrics,
             })
         };

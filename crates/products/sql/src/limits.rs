@@ -116,3 +116,5 @@ pub(crate) const HOLD_TIME_MAX: Duration = Duration::from_secs(3600);
 pub const KEPT_PLANS: usize = 128;
 pub const KEPT_QUERY_BYTES_MAX: usize = 8 * 1024;
 pub const KEPT_PLAN_PARTS_MAX: usize = 1000;
+/// How long a replacement waits for each sink to get the new rows, so that it can report a failure.
+pub(crate) const REFILL_WAIT: Duration = Duration::from_secs(10);

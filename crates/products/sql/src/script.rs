@@ -188,6 +188,7 @@ impl Script {
             ..Definition::new(Details::Connector {
                 is_source: true,
                 is_dropped: false,
+                rebuilds: None,
             })
         };
         properties(&name.text, &source)?;

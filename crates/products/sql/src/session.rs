@@ -25,6 +25,7 @@ mod read;
 mod reconcile;
 mod redefine;
 mod rename;
+mod repair;
 mod replace;
 mod retention;
 mod sample;
@@ -344,8 +345,9 @@ impl Session {
                 if_exists,
             } => self.rename(kind, (&name, &to), if_exists).await,
             Statement::Rebuild { name, consent } => {
-                Box::pin(self.rebuild_view(&name, consent)).await
+                Box::pin(self.rebuild_any(&name, consent)).await
             }
+            Statement::ChangeOwner { name, user } => self.delegate_sink(&name, &user).await,
             Statement::Cancel(name) => self.cancel(&name).await,
             Statement::ShowTables(kind) => self.show_tables(kind).await,
             Statement::ShowTopics => self.show_topics().await,

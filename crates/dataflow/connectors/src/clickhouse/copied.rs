@@ -5,19 +5,23 @@ use std::sync::Arc;
 
 use mainstem_plugin::{
     BadRecord, Context, Copied, Effect, Error, Heading, Keys, Origin, Pending, Record,
-    RowFingerprint, RowFingerprints, Unchecked,
+    RowFingerprint, RowFingerprints, SavedRows, Sink, Unchecked, UndoCounts,
 };
 
-use super::Server;
 use super::client::{lost, quote, unexpected};
 use super::encode::{Encoder, show};
 use super::expiry::Expiry;
 use super::limits::LINE_BYTES_MAX;
 use super::row::Row;
 use super::table::Table;
+use super::{ClickHouseSink, Insert, Server};
 
 struct Tables {
-    server: Server,
+    sink: ClickHouseSink,
+    /// Those of a repair.
+    inserts: Vec<Insert>,
+    /// While a repair scans: its keys, and the rows that they have.
+    saving: Option<(Keys, SavedRows)>,
     tables: BTreeMap<String, Compared>,
     scanned: BTreeSet<String>,
     scan: Option<Scan>,
@@ -49,7 +53,9 @@ struct Scan {
 
 pub(super) async fn open(context: Context) -> Result<Box<dyn Copied>, Error> {
     Ok(Box::new(Tables {
-        server: Server::connect(&context).await?,
+        sink: super::start(context).await?,
+        inserts: Vec::new(),
+        saving: None,
         tables: BTreeMap::new(),
         scanned: BTreeSet::new(),
         scan: None,
@@ -105,7 +111,7 @@ impl Tables {
             settings,
             encoder,
             ..
-        } = &self.server;
+        } = &self.sink.server;
         let name = settings.table_of(&record.topic);
         if !self.tables.contains_key(name) {
             let table = Table::load(client, name).await?;
@@ -125,7 +131,7 @@ impl Tables {
         else {
             return Ok(None);
         };
-        let own = self.server.own_columns(table);
+        let own = self.sink.server.own_columns(table);
         let encoded = row.and_then(|row| {
             Ok((
                 table.cells(&row, &mut Encoder { ..*encoder }, (own, 0))?,
@@ -171,7 +177,7 @@ impl Tables {
         else {
             return Ok(false);
         };
-        let is_upsert = self.server.settings.is_upsert;
+        let is_upsert = self.sink.server.settings.is_upsert;
         // The records have only deleted rows, or none fits.
         let form = form.get_or_insert_with(|| {
             let columns = (0..table.columns.len())
@@ -190,10 +196,10 @@ impl Tables {
             quote(name),
             if is_upsert { " FINAL" } else { "" }
         );
-        let response = self.server.client.send(query.into(), &[]).await?;
+        let response = self.sink.server.client.send(query.into(), &[]).await?;
         // The scan has chosen its parts, so a row that expires from here on is in it.
         if let Some(expiry) = expiry {
-            *has_expired_rows = expiry.has_passed(&self.server.client, table).await?;
+            *has_expired_rows = expiry.has_passed(&self.sink.server.client, table).await?;
         }
         self.scanned.insert(name.clone());
         self.scan = Some(Scan {
@@ -246,23 +252,24 @@ impl Copied for Tables {
             };
             let whole = memchr::memrchr(b'\n', &scan.rest).map_or(0, |last| last + 1);
             let lines = Vec::from_iter(scan.rest.drain(..whole));
-            let print = |line: &[u8]| {
+            let mut prints = Vec::new();
+            for line in lines.split_inclusive(|it| *it == b'\n') {
                 let cells = cells_of(line.trim_ascii_end(), form.columns.len())
                     .ok_or_else(|| unexpected(line))?;
-                Ok(form.print(
-                    table,
-                    form.columns
-                        .iter()
-                        .copied()
-                        .zip(cells.iter().map(Vec::as_slice)),
-                    false,
-                ))
-            };
-            lines
-                .split_inclusive(|it| *it == b'\n')
-                .map(print)
-                .collect::<Result<_, _>>()
-                .map(Some)
+                let cells = form
+                    .columns
+                    .iter()
+                    .copied()
+                    .zip(cells.iter().map(Vec::as_slice));
+                let print = form.print(table, cells.clone(), false);
+                if let Some((keys, saved)) = &mut self.saving
+                    && keys.contains(&print.place())
+                {
+                    saved.push(image(table, cells));
+                }
+                prints.push(print);
+            }
+            Ok(Some(prints))
         })
     }
 
@@ -288,12 +295,68 @@ impl Copied for Tables {
         self.tables.iter().filter_map(why).collect()
     }
 
+    /// The rows get the version of this moment. So every record that the sink writes after the caller's check replaces them.
     fn rewrite<'a>(
         &'a mut self,
-        _: Vec<(Origin, Record)>,
-        _: &'a Keys,
-    ) -> Pending<'a, mainstem_plugin::SavedRows> {
-        let why = "ClickHouse has no transaction in which the sink could wait for a repair; let the sink copy its topics to a new table";
+        records: Vec<(Origin, Record)>,
+        keys: &'a Keys,
+    ) -> Pending<'a, SavedRows> {
+        Box::pin(async move {
+            if !self.sink.server.settings.is_upsert {
+                return Err(Error::fatal(
+                    "its tables have no key, so a repair can't name their rows",
+                ));
+            }
+            (self.saving, self.scanned) = (Some((keys.clone(), Vec::new())), BTreeSet::new());
+            while self.scan().await?.is_some() {}
+            let mut saved = self.saving.take().unwrap_or_default().1;
+            for (origin, record) in records {
+                if let Some(Ok(print)) = self.print(&record).await?
+                    && keys.contains(&print.place())
+                {
+                    self.sink.put(origin, record).map_err(Error::fatal)?;
+                }
+            }
+            let now = jiff::Timestamp::now().as_microsecond();
+            self.inserts = self.sink.encode(Some(now)).await?.0;
+            (self.sink.origins, self.sink.records) = Default::default();
+            saved.push(
+                serde_json::json!({ "version": now })
+                    .to_string()
+                    .into_bytes(),
+            );
+            Ok(saved)
+        })
+    }
+
+    fn conclude(&mut self, commits: bool) -> Pending<'_, ()> {
+        Box::pin(async move {
+            for insert in std::mem::take(&mut self.inserts)
+                .into_iter()
+                .filter(|_| commits)
+            {
+                self.sink.send(insert).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn restore(&mut self, _: SavedRows) -> Pending<'_, UndoCounts> {
+        let why = "ClickHouse can't lock a row while it is restored; the topic of the repairs has the earlier rows as JSON";
         Box::pin(async move { Err(Error::fatal(why)) })
     }
+}
+
+/// A row as JSON, for people.
+fn image<'a>(table: &Table, cells: impl Iterator<Item = (usize, &'a [u8])>) -> Vec<u8> {
+    let cells = cells.map(|(at, bytes)| {
+        let column = &table.columns[at];
+        (
+            &column.name,
+            column.kind.as_ref().and_then(|kind| show(kind, bytes)),
+        )
+    });
+    let row =
+        serde_json::json!({ "table": table.name, "before": cells.collect::<BTreeMap<_, _>>() });
+    row.to_string().into_bytes()
 }

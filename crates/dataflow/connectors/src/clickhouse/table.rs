@@ -174,6 +174,16 @@ impl Table {
         Self::load(client, name).await
     }
 
+    /// True if it has nothing that [`Self::prepare`] wouldn't give a new table.
+    pub(super) fn is_plain(&self) -> bool {
+        matches!(&*self.engine, "MergeTree" | "ReplacingMergeTree")
+            && self.views.is_empty()
+            && ![" PARTITION BY ", " TTL "]
+                .iter()
+                .any(|it| self.definition.contains(it))
+            && self.columns.iter().all(|it| it.default_kind.is_empty())
+    }
+
     /// True if the table drops an insert whose token it has seen. `defaults` has the server's settings for tables.
     pub(super) fn drops_repeats(&self, defaults: &BTreeMap<String, String>) -> bool {
         let is_replicated =

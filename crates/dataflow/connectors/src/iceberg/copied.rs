@@ -8,10 +8,12 @@ use arrow_schema::SchemaRef;
 use futures::TryStreamExt;
 use futures::stream::BoxStream;
 use mainstem_plugin::{
-    Context, Copied, Datum, Error, Origin, Pending, Record, RowFingerprint, RowFingerprints,
-    Unchecked,
+    Context, Copied, Datum, Error, Keys, Origin, Pending, Record, RowFingerprint, RowFingerprints,
+    SavedRows, Unchecked, UndoCounts,
 };
-use mainstem_sinks::{Defaults, FingerprintBuilder, Lake, SinkError};
+use mainstem_sinks::{
+    Defaults, FingerprintBuilder, Lake, LakeRepair, PrintedRows, SinkError, history_key,
+};
 
 use super::change::{Action, Change};
 use super::config::Settings;
@@ -28,6 +30,7 @@ struct Tables {
     /// `None` for a table that doesn't exist.
     tables: BTreeMap<String, Option<Table>>,
     scanned: BTreeSet<String>,
+    repairs: BTreeMap<String, LakeRepair>,
     scan: Option<(String, BoxStream<'static, Result<RecordBatch, SinkError>>)>,
 }
 
@@ -37,6 +40,8 @@ struct Table {
     defaults: Defaults,
     /// Empty unless the sink upserts.
     ids: Vec<String>,
+    /// The columns that identify a row, also in a history.
+    key: Vec<String>,
     printer: FingerprintBuilder,
 }
 
@@ -59,6 +64,7 @@ pub(super) async fn open(context: Context) -> Result<Box<dyn Copied>, Error> {
         record_columns: RecordColumns::default(),
         tables: BTreeMap::new(),
         scanned: BTreeSet::new(),
+        repairs: BTreeMap::new(),
         scan: None,
     }))
 }
@@ -95,8 +101,11 @@ impl Tables {
             .find(|ids| self.settings.is_upsert && !ids.is_empty());
         let (schema, ids) = (target.schema()?, ids.unwrap_or_default());
         let columns = schema.fields().iter().map(|it| it.name().clone());
+        let key = history_key(&schema).filter(|_| !self.settings.is_upsert);
+        let key = key.unwrap_or_else(|| ids.clone());
         Ok(Some(Table {
-            printer: FingerprintBuilder::new(name, columns.collect(), &ids),
+            printer: FingerprintBuilder::new(name, columns.collect(), &key),
+            key,
             defaults: target.defaults()?,
             schema,
             ids,
@@ -134,7 +143,7 @@ impl Table {
         changes: &[(usize, &Change)],
         settings: &Settings,
         prints: &mut RowFingerprints,
-    ) -> Result<(), SinkError> {
+    ) -> Result<[Option<PrintedRows>; 2], SinkError> {
         let (mut deletes, mut puts): (Vec<Row>, Vec<Row>) = Default::default();
         for &(at, change) in changes {
             let ids = settings.is_upsert.then(|| change.check_ids(&self.ids));
@@ -154,18 +163,21 @@ impl Table {
         }
         let ids = self.ids.iter().map(|name| self.schema.index_of(name));
         let keys = Arc::new(self.schema.project(&ids.collect::<Result<Vec<_>, _>>()?)?);
-        self.print(deletes, (&keys, true), None, prints)?;
         let placeholder = settings.placeholder.as_ref().filter(|_| settings.is_upsert);
-        self.print(puts, (&self.schema, false), placeholder, prints)
+        Ok([
+            self.print(deletes, (&keys, true), None, prints)?,
+            self.print(puts, (&self.schema, false), placeholder, prints)?,
+        ])
     }
 
+    /// Adds the refusals to `prints`, and returns the other rows.
     fn print(
         &self,
         mut rows: Vec<Row>,
         (schema, is_deleted): (&SchemaRef, bool),
         placeholder: Option<&Placeholder>,
         prints: &mut RowFingerprints,
-    ) -> Result<(), SinkError> {
+    ) -> Result<Option<PrintedRows>, SinkError> {
         let is_unchanged = |field: Typed<'_>| placeholder.is_some_and(|it| it.matches(field.value));
         while !rows.is_empty() {
             let data = Vec::from_iter(rows.iter().map(|row| row.2));
@@ -186,7 +198,7 @@ impl Table {
                 },
             );
             let converted = match filled {
-                Ok(filled) => self.printer.prints(&filled.rows, &|_| is_deleted)?,
+                Ok(filled) => filled.rows,
                 Err(misfits) => {
                     let (misfits, mut index) = (BTreeMap::from_iter(misfits), 0..);
                     prints.extend(
@@ -198,7 +210,11 @@ impl Table {
                     continue;
                 }
             };
-            for (mut print, (at, _, row)) in converted.into_iter().zip(std::mem::take(&mut rows)) {
+            let (all, mut printed) = (
+                self.printer.prints(&converted, &|_| is_deleted)?,
+                Vec::new(),
+            );
+            for (mut print, (at, _, row)) in all.into_iter().zip(rows) {
                 for (name, _) in Typed::of(row)
                     .fields()
                     .filter(|(_, field)| is_unchanged(*field))
@@ -207,44 +223,71 @@ impl Table {
                         print.cells[column] = RowFingerprint::UNCHANGED;
                     }
                 }
-                prints.push((at, Ok(print)));
+                printed.push((at, print));
+            }
+            return Ok(Some(PrintedRows {
+                rows: converted,
+                prints: printed,
+            }));
+        }
+        Ok(None)
+    }
+}
+
+impl Tables {
+    /// Returns the rows of each table, and the prints of truncates and refusals.
+    async fn convert(
+        &mut self,
+        records: Vec<(Origin, Record)>,
+    ) -> Result<(BTreeMap<String, Vec<PrintedRows>>, RowFingerprints), Error> {
+        let mut converted = BTreeMap::new();
+        let (mut prints, mut changes, mut owners, mut unrouted) =
+            (RowFingerprints::new(), Vec::new(), Vec::new(), Vec::new());
+        for (at, (_, record)) in records.into_iter().enumerate() {
+            match Change::of(record, &self.settings, &mut self.record_columns) {
+                Ok(change) => changes.push(change),
+                Err(cause) => prints.push((at, Err(cause))),
+            }
+            owners.resize(changes.len(), at);
+        }
+        for (name, indexes) in self.settings.routes.split(&changes, &mut unrouted) {
+            let routed = Vec::from_iter(indexes.into_iter().map(|at| (owners[at], &changes[at])));
+            if !self.tables.contains_key(&name) {
+                self.open_lake(&name).await?;
+                let table = self.load(&name, &routed).await.map_err(failure)?;
+                self.tables.insert(name.clone(), table);
+            }
+            if let Some(table) = &self.tables[&name] {
+                let rows = table
+                    .expect(&routed, &self.settings, &mut prints)
+                    .map_err(failure)?;
+                converted.insert(name, rows.into_iter().flatten().collect());
             }
         }
-        Ok(())
+        prints.extend(
+            unrouted
+                .into_iter()
+                .map(|(at, cause)| (owners[at], Err(cause))),
+        );
+        Ok((converted, prints))
+    }
+
+    fn lake_mut<'a>(
+        lakes: &'a mut BTreeMap<String, Lake>,
+        settings: &Settings,
+        table: &str,
+    ) -> &'a mut Lake {
+        let found = lakes.get_mut(settings.shared_lake().unwrap_or(table));
+        found.expect("the lake of a table is opened first")
     }
 }
 
 impl Copied for Tables {
     fn expect(&mut self, records: Vec<(Origin, Record)>) -> Pending<'_, RowFingerprints> {
         Box::pin(async move {
-            let (mut prints, mut changes, mut owners, mut unrouted) =
-                (RowFingerprints::new(), Vec::new(), Vec::new(), Vec::new());
-            for (at, (_, record)) in records.into_iter().enumerate() {
-                match Change::of(record, &self.settings, &mut self.record_columns) {
-                    Ok(change) => changes.push(change),
-                    Err(cause) => prints.push((at, Err(cause))),
-                }
-                owners.resize(changes.len(), at);
-            }
-            for (name, indexes) in self.settings.routes.split(&changes, &mut unrouted) {
-                let routed =
-                    Vec::from_iter(indexes.into_iter().map(|at| (owners[at], &changes[at])));
-                if !self.tables.contains_key(&name) {
-                    self.open_lake(&name).await?;
-                    let table = self.load(&name, &routed).await.map_err(failure)?;
-                    self.tables.insert(name.clone(), table);
-                }
-                if let Some(table) = &self.tables[&name] {
-                    table
-                        .expect(&routed, &self.settings, &mut prints)
-                        .map_err(failure)?;
-                }
-            }
-            prints.extend(
-                unrouted
-                    .into_iter()
-                    .map(|(at, cause)| (owners[at], Err(cause))),
-            );
+            let (tables, mut prints) = self.convert(records).await?;
+            let rows = tables.into_values().flatten().flat_map(|it| it.prints);
+            prints.extend(rows.map(|(at, print)| (at, Ok(print))));
             // The sort is stable, so a moved row is deleted first.
             prints.sort_by_key(|(at, _)| *at);
             Ok(prints)
@@ -253,6 +296,54 @@ impl Copied for Tables {
 
     fn scan(&mut self) -> Pending<'_, Option<Vec<RowFingerprint>>> {
         Box::pin(async { self.next_rows().await.map_err(failure) })
+    }
+
+    fn rewrite<'a>(
+        &'a mut self,
+        records: Vec<(Origin, Record)>,
+        keys: &'a Keys,
+    ) -> Pending<'a, SavedRows> {
+        Box::pin(async move {
+            let mut saved = SavedRows::new();
+            for (name, rows) in self.convert(records).await?.0 {
+                let mut repair = self
+                    .repairs
+                    .remove(&name)
+                    .unwrap_or(LakeRepair::new(self.settings.keys_max));
+                let key = self.tables[&name].as_ref().map_or(&[][..], |it| &it.key);
+                let written = repair
+                    .rewrite(self.lake(&name), (&name, key), &rows, keys)
+                    .await;
+                saved.push(written.map_err(failure)?);
+                self.repairs.insert(name, repair);
+            }
+            Ok(saved)
+        })
+    }
+
+    fn conclude(&mut self, commits: bool) -> Pending<'_, ()> {
+        Box::pin(async move {
+            for (name, repair) in &mut self.repairs {
+                let lake = Self::lake_mut(&mut self.lakes, &self.settings, name);
+                repair.conclude(lake, commits).await.map_err(failure)?;
+            }
+            Ok(())
+        })
+    }
+
+    fn restore(&mut self, tables: SavedRows) -> Pending<'_, UndoCounts> {
+        Box::pin(async move {
+            let mut all = UndoCounts::default();
+            for saved in tables {
+                let name = LakeRepair::table_of(&saved).map_err(failure)?;
+                self.open_lake(&name).await?;
+                let lake = Self::lake_mut(&mut self.lakes, &self.settings, &name);
+                let mut repair = LakeRepair::new(self.settings.keys_max);
+                let undone = repair.restore(lake, &saved).await.map_err(failure)?;
+                (all.restored, all.kept) = (all.restored + undone.restored, all.kept + undone.kept);
+            }
+            Ok(all)
+        })
     }
 
     fn unchecked(&self) -> Unchecked {

@@ -49,7 +49,8 @@ impl Run<'_> {
         if is_sink {
             leave(DISPUTED, |it| it.is_disputed);
         }
-        if let Some(rival) = self.doubts().await?.rival {
+        let doubts = self.doubts().await?;
+        if let Some(rival) = doubts.rival {
             let why = format!("{rival} writes the same copy, so their rows may be newer");
             leave(&why, |it| it.kind != Kind::Missing);
         }
@@ -58,13 +59,36 @@ impl Run<'_> {
         if keys.is_empty() {
             return Ok(());
         }
-        let (mut history, mut later) = self.history(&mut keys, settled).await?;
-        // A sink deletes a key without records. These had some, which have expired since the comparison.
-        for difference in agreed.iter().filter(|it| is_sink && it.kind != Kind::Extra) {
-            if !history.records.contains_key(&place(difference)) {
-                keys.remove(&place(difference));
-            }
+        let (history, later) = self.history(&mut keys, settled).await?;
+        // A sink deletes a key without records. That needs an extra row whose writer is known; the records of the others have just expired.
+        let is_unproven = |it: &&Difference| {
+            is_sink
+                && (it.kind != Kind::Extra || doubts.hides_writers)
+                && !history.records.contains_key(&place(it))
+        };
+        let unproven = agreed
+            .iter()
+            .filter(is_unproven)
+            .filter(|it| keys.remove(&place(it)))
+            .count();
+        outcome.unchecked.extend((unproven > 0).then(|| {
+            format!("keys that weren't repaired: {unproven}; they have no record, so nothing proves that the sink wrote them")
+        }));
+        if keys.is_empty() {
+            return Ok(());
         }
+        self.apply(outcome, (keys, history, later), doubts.hides_writers)
+            .await
+    }
+
+    /// `later` reads the records after the history.
+    async fn apply(
+        &mut self,
+        outcome: &mut ReconcileOutcome,
+        (mut keys, mut history, mut later): (Keys, History, Reading),
+        may_conflict: bool,
+    ) -> Result<(), Error> {
+        let is_sink = matches!(self.ends.flow(), Flow::Out(_));
         for _ in 0..OVERTAKES_MAX {
             history.records.retain(|key, _| keys.contains(key));
             let from = later.positions().clone();
@@ -90,7 +114,11 @@ impl Run<'_> {
                 Ok::<_, Error>(Some(()))
             };
             let saved = saving.await;
-            self.ends.conclude(matches!(saved, Ok(Some(())))).await?;
+            match self.ends.conclude(matches!(saved, Ok(Some(())))).await {
+                // A lake has no locks, so its sink may have committed first.
+                Err(Error::Retry(_)) if may_conflict && saved.is_ok() => continue,
+                concluded => concluded?,
+            }
             if saved?.is_some() {
                 outcome.repaired = keys.len() as u64;
                 return Ok(());

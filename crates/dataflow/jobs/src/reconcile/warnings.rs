@@ -14,6 +14,8 @@ pub(super) struct ReconcileWarnings {
     pub(super) strangers: Option<String>,
     /// A sink that copies other topics to the same table, or a source that writes the same topic. Any row of the copy may be its own.
     pub(super) rival: Option<String>,
+    /// True for a sink's target that doesn't record who has written to it.
+    pub(super) hides_writers: bool,
 }
 
 impl Run<'_> {
@@ -30,6 +32,7 @@ impl Run<'_> {
             return Ok(ReconcileWarnings {
                 strangers: is_partial.then(|| why.to_owned()),
                 rival: self.context.sharer.clone(),
+                hides_writers: false,
             });
         }
         let mut ids = BTreeSet::new();
@@ -60,10 +63,12 @@ impl Run<'_> {
                 format!("they may be from an earlier topic {topic}, which was deleted or is no longer read")
             }),
             (shortened.first()).map(|topic| format!("they may be older than the first record that {topic} still has")),
+            (self.request.keeps_unrecorded).then(|| "nothing proves that the sink wrote them, so they stay".to_owned()),
         ];
         Ok(ReconcileWarnings {
             strangers: reasons.into_iter().flatten().next(),
             rival: rival.map(|it| it.name.clone()),
+            hides_writers: writers.is_none(),
         })
     }
 }

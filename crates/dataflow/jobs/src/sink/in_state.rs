@@ -74,11 +74,14 @@ impl<L: JobLog, S: JobSink> Work<L> for Start<'_, S> {
             let checked = self.sink.check_empty().await;
             checked.map_err(|error| failure::<S, _>(self.job, error))?;
         }
+        let mut positions = match self.sink.keeps() {
+            StoredWithRows::Topic | StoredWithRows::Positions => claimed,
+            StoredWithRows::Nothing => kept_positions(state_store)?,
+        };
+        let begun = self.sink.begin(&mut positions).await;
+        begun.map_err(|error| failure::<S, _>(self.job, error))?;
         Ok(Claimed {
-            positions: match self.sink.keeps() {
-                StoredWithRows::Topic | StoredWithRows::Positions => claimed,
-                StoredWithRows::Nothing => kept_positions(state_store)?,
-            },
+            positions,
             least: Stored::new(read),
         })
     }

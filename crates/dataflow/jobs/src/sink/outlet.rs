@@ -173,6 +173,34 @@ impl Outlet {
         self.sink.existing_rows(topic).await
     }
 
+    /// See [`plugin::Sink::replace_rows`].
+    pub async fn replace_rows(&mut self, replacement: plugin::RowReplacement) -> Result<(), Error> {
+        self.sink.replace_rows(replacement).await
+    }
+
+    pub fn partitions(&self) -> Vec<Arc<Partition>> {
+        self.partitions.list()
+    }
+
+    /// Buffers the deletion of a row that an earlier topic had. It has no record, so `number` gives it an offset before the topic's start.
+    pub fn put_removal(&mut self, number: i64, removal: plugin::Record) -> Result<(), Error> {
+        let first = self.partitions.list().into_iter().next();
+        let origin = Origin {
+            partition: first.ok_or_else(|| Error::retry("the topic has no partition"))?,
+            offset: -1 - number,
+        };
+        let put = self.sink.put(origin, removal);
+        put.map_err(|cause| Error::fatal(format!("an old row can't be deleted: {cause}")))
+    }
+
+    /// Commits the positions at the start of each partition.
+    pub async fn commit_start(&mut self) -> Result<(), Error> {
+        let starts = self.partitions.list().into_iter();
+        let starts = starts.map(|partition| plugin::Position { partition, next: 0 });
+        // Without records, a refusal is an error.
+        self.store(Some(&Vec::from_iter(starts))).await.map(drop)
+    }
+
     fn trace(
         &mut self,
         refused: Vec<(Origin, BadRecord)>,
@@ -199,6 +227,9 @@ impl Outlet {
             };
             match originals.binary_search_by_key(&place(&wanted), place) {
                 Ok(at) => Ok((originals[at].clone(), cause)),
+                Err(_) if offset < 0 => Err(Error::fatal(format!(
+                    "an old row can't be deleted: {cause}"
+                ))),
                 Err(_) => Err(Error::fatal(format!(
                     "the sink refuses offset {offset} of {}-{}, which it got before its last commit: {cause}",
                     partition.topic, partition.index

@@ -1,4 +1,4 @@
-//! The positions of a connector. Each partition has its own epoch, because it can move between tasks.
+//! The positions of a connector or a SQL sink. Each partition has its own epoch, because it can move between tasks.
 //!
 //! Each table that a connector has written has a row there too, with its name as `topic_id`. So others can tell who writes a table, and no sink
 //! needs a further right for that.
@@ -20,6 +20,11 @@ use super::writers::check_unshared;
 use super::{Driver, create_own, end};
 use crate::SinkError;
 
+pub(super) const POSITIONS: &str = "mainstem_connector_positions";
+
+/// Starts the `connector` of a SQL sink's rows. Its table, a slash and its name follow, so a sink with another table starts from the beginning.
+pub(crate) const SQL_SINK: &str = "sink:";
+
 /// The `partition` of a row that names a table.
 pub(super) const TABLE_PARTITION: i64 = -1;
 
@@ -35,7 +40,7 @@ pub(super) enum Past {
 }
 
 /// `next_offset` is null until the first commit.
-pub(crate) const CREATE: &str = "CREATE TABLE IF NOT EXISTS mainstem_connector_positions (
+const CREATE: &str = "CREATE TABLE IF NOT EXISTS mainstem_connector_positions (
     connector TEXT NOT NULL, topic TEXT NOT NULL, topic_id TEXT NOT NULL, partition INTEGER NOT NULL,
     epoch BIGINT NOT NULL, next_offset BIGINT, PRIMARY KEY (connector, topic_id, partition)
 )";
@@ -57,7 +62,7 @@ const CLAIM_IN_MYSQL: &str = "INSERT INTO mainstem_connector_positions (connecto
 
 /// The right to commit for some partitions.
 pub(crate) struct Claims {
-    connector: String,
+    pub(super) connector: String,
     table: Table,
     /// The same table, for the rows that name tables.
     written: Table,
@@ -73,12 +78,7 @@ impl Claims {
             ("epoch", "bigint"),
         ];
         let values = [("next_offset", "bigint")];
-        let table = Table::own(
-            driver.dialect(),
-            "mainstem_connector_positions",
-            &key,
-            &values,
-        );
+        let table = Table::own(driver.dialect(), POSITIONS, &key, &values);
         let create = match driver.dialect() {
             DatabaseDialect::Postgres | DatabaseDialect::Sqlite => CREATE.to_owned(),
             DatabaseDialect::Mysql => format!("{CREATE_IN_MYSQL} {TABLE_OPTIONS}"),
@@ -103,8 +103,17 @@ impl Claims {
         driver: &mut dyn Driver,
         partitions: &[Arc<Partition>],
     ) -> Result<Vec<Position>, SinkError> {
-        // Two claims in different orders would deadlock.
-        let partitions = BTreeSet::from_iter(partitions);
+        driver.begin().await?;
+        let claimed = self.take(driver, partitions).await;
+        end(driver, claimed).await
+    }
+
+    /// The same in the open transaction.
+    pub(super) async fn take(
+        &mut self,
+        driver: &mut dyn Driver,
+        partitions: &[Arc<Partition>],
+    ) -> Result<Vec<Position>, SinkError> {
         let (mut epochs, mut positions) = (BTreeMap::new(), Vec::new());
         let stored = Stored {
             table: &self.table,
@@ -114,25 +123,21 @@ impl Claims {
             DatabaseDialect::Postgres | DatabaseDialect::Sqlite => CLAIM,
             DatabaseDialect::Mysql => CLAIM_IN_MYSQL,
         };
-        driver.begin().await?;
-        let claim = async {
-            stored.check_version(driver).await?;
-            stored.positions(driver).await?;
-            for partition in partitions {
-                let (topic, index) = (&*partition.topic, partition.index.to_string());
-                let parameters = [&*self.connector, topic, &partition.topic_id, &index];
-                let [Some(epoch), next] = driver.query(sql, &parameters).await?.concat()[..] else {
-                    return Err(SinkError::Unclaimed);
-                };
-                epochs.insert(partition.clone(), epoch);
-                let partition = partition.clone();
-                positions.extend(next.map(|next| Position { partition, next }));
-            }
-            // A newer release may have changed the rows before the claim locked them.
-            stored.check_version(driver).await
-        };
-        let claimed = claim.await;
-        end(driver, claimed).await?;
+        stored.check_version(driver).await?;
+        stored.positions(driver).await?;
+        // Two claims in different orders would deadlock.
+        for partition in BTreeSet::from_iter(partitions) {
+            let (topic, index) = (&*partition.topic, partition.index.to_string());
+            let parameters = [&*self.connector, topic, &partition.topic_id, &index];
+            let [Some(epoch), next] = driver.query(sql, &parameters).await?.concat()[..] else {
+                return Err(SinkError::Unclaimed);
+            };
+            epochs.insert(partition.clone(), epoch);
+            let partition = partition.clone();
+            positions.extend(next.map(|next| Position { partition, next }));
+        }
+        // A newer release may have changed the rows before the claim locked them.
+        stored.check_version(driver).await?;
         self.epochs = epochs;
         Ok(positions)
     }
@@ -188,12 +193,7 @@ impl Claims {
         table: &str,
     ) -> Result<(), SinkError> {
         let topics = Vec::from_iter(self.epochs.keys().map(|it| &*it.topic));
-        check_unshared(
-            driver,
-            table,
-            (&format!("connector {}", self.connector), &topics),
-        )
-        .await
+        check_unshared(driver, table, (&writer_name(&self.connector), &topics)).await
     }
 
     pub(crate) fn seal<'a>(&'a self, positions: &'a [Position]) -> Result<Seal<'a>, SinkError> {
@@ -210,10 +210,21 @@ impl Claims {
             .collect::<Option<Vec<_>>>()
             .ok_or(SinkError::Unclaimed)?;
         Ok(Seal {
-            job: &self.connector,
-            refill: None,
+            job: sink_name(&self.connector).unwrap_or(&self.connector),
             steps: vec![Step::own(&self.table, Action::Patch, rows)],
         })
+    }
+}
+
+fn sink_name(connector: &str) -> Option<&str> {
+    Some(connector.strip_prefix(SQL_SINK)?.rsplit_once('/')?.1)
+}
+
+/// See [`mainstem_plugin::TargetWriter::name`].
+pub(super) fn writer_name(connector: &str) -> String {
+    match sink_name(connector) {
+        Some(name) => format!("sink {name}"),
+        None => format!("connector {connector}"),
     }
 }
 

@@ -7,7 +7,6 @@ use std::time::Instant;
 
 use super::action::Action;
 use super::dialect::DatabaseDialect;
-use super::job_claim::JobClaim;
 use super::plan::{self, Row, RowChange, Statement, Step};
 use super::table::Table;
 use super::{Driver, end, postgres, sqlite};
@@ -21,7 +20,7 @@ pub(super) struct Commit<'a> {
     pub(super) seal: Seal<'a>,
     /// True if a row that breaks a foreign key waits for the other row. Otherwise it is refused.
     pub(super) awaits_references: bool,
-    /// True if the transaction has other parts. Its caller then begins it, empties the table for a refill, and ends it.
+    /// True if the transaction has other parts. Its caller then begins and ends it.
     pub(super) is_part: bool,
     /// See [`super::definition::AllowedDdl::may_skip_tables`].
     pub(super) skips_tables: bool,
@@ -30,8 +29,6 @@ pub(super) struct Commit<'a> {
 /// The steps that store the positions. They come last, so that a claim never waits for the rows of an old worker.
 pub(crate) struct Seal<'a> {
     pub(super) job: &'a str,
-    /// If set, the commit first deletes all rows of this job's table.
-    pub(super) refill: Option<&'a JobClaim>,
     /// One is an [`Action::Patch`] with the epoch in its key. It finds no row after another worker's claim.
     pub(super) steps: Vec<Step<'a>>,
 }
@@ -83,15 +80,7 @@ impl Commit<'_> {
         driver.script(RELEASE).await.and(written)
     }
 
-    async fn make_room(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
-        match self.seal.refill.filter(|_| !self.is_part) {
-            Some(claim) => claim.empty(driver).await,
-            None => Ok(()),
-        }
-    }
-
     async fn write_net(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
-        self.make_room(driver).await?;
         for step in plan::net(self.tables, self.changes) {
             run(driver, &step.statement, &step.rows).await?;
         }
@@ -133,7 +122,6 @@ impl Commit<'_> {
         if driver.dialect() == DatabaseDialect::Postgres && !self.is_part {
             driver.script("SET CONSTRAINTS ALL IMMEDIATE").await?;
         }
-        self.make_room(driver).await?;
         let (began, mut refused) = (Instant::now(), Vec::new());
         let steps = plan::history(self.tables, self.changes);
         // A stack: the next part is at the end.
@@ -217,14 +205,10 @@ impl Seal<'_> {
     /// Stores no positions.
     pub(super) const NONE: Self = Self {
         job: "",
-        refill: None,
         steps: Vec::new(),
     };
 
     pub(crate) async fn write(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
-        if let Some(claim) = self.refill {
-            claim.start_over(driver).await?;
-        }
         for step in self.steps.iter().filter(|it| !it.rows.is_empty()) {
             match run(driver, &step.statement, &step.rows).await {
                 Err(SinkError::NoRow { .. }) => return Err(SinkError::fenced(self.job)),

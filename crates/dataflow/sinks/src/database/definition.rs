@@ -22,8 +22,7 @@ impl AllowedDdl {
     pub(crate) const JOB: Self = Self {
         may_create: true,
         may_add_columns: true,
-        // A job knows the earlier types of its rows, and widens only those.
-        may_widen_types: false,
+        may_widen_types: true,
         may_skip_tables: false,
     };
 }

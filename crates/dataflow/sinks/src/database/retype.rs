@@ -1,7 +1,7 @@
 //! Widens the columns of a table when those of its rows have become wider.
 //!
-//! Invariant: the column of a job changes only if it has the very type that the sink gives the narrower rows. A type that somebody else
-//! has chosen stays. A connector doesn't know the earlier types, so it needs `auto.widen`, and then widens any column.
+//! A SQL sink knows the earlier types of its rows, and widens only a column that still has the type that it gave them. A connector doesn't, so it
+//! needs `auto.widen`, and then widens any column.
 
 use arrow_schema::DataType;
 
@@ -9,35 +9,20 @@ use super::Driver;
 use super::cell::DatabaseValue;
 use super::dialect::{DatabaseDialect, PostgresType};
 use super::table::{Column, Table};
+use crate::SinkError;
 use crate::limits::MYSQL_DIGITS_MAX;
-use crate::{RowLayout, SinkError};
 
 impl Table {
-    /// The statements for that. `narrower` has the earlier types of columns, and `definition` is from [`Self::shown_definition`].
-    pub(super) fn retype(
-        &self,
-        layout: &RowLayout,
-        narrower: &[(String, DataType)],
-        definition: &str,
-    ) -> Vec<String> {
-        let dialect = self.dialect;
-        let columns = self.columns.iter().zip(layout.schema.fields());
-        let statements = columns.filter_map(|(column, field)| {
-            let (stored, wanted) = (self.find(column)?, column.data_type.as_ref()?);
-            let found = &stored.data_type;
-            let earlier = narrower.iter().filter(|(name, _)| *name == column.name);
-            let mut earlier = earlier.filter_map(|(_, it)| dialect.column_type(it));
-            if is_same(found, wanted) || !earlier.any(|it| is_same(found, &it)) {
-                return None;
-            }
-            let is_needed =
-                dialect != DatabaseDialect::Sqlite || dialect.loses(field.data_type(), found);
-            is_needed.then(|| self.alter(stored, wanted, definition))
-        });
-        statements.collect()
+    /// Limits the widening to the columns that were made for these earlier types.
+    pub(crate) fn widening_only(mut self, narrower: &[(String, DataType)]) -> Self {
+        let types = narrower.iter();
+        let types =
+            types.filter_map(|(name, it)| Some((name.clone(), self.dialect.column_type(it)?)));
+        self.narrower = Some(types.collect());
+        self
     }
 
-    fn alter(&self, column: &Column, wanted: &str, definition: &str) -> String {
+    pub(super) fn alter(&self, column: &Column, wanted: &str, definition: &str) -> String {
         let (table, name) = (&self.quoted, self.dialect.quote(&column.name));
         match self.dialect {
             DatabaseDialect::Postgres => format!("ALTER TABLE {table} ALTER {name} TYPE {wanted}"),
@@ -59,7 +44,14 @@ impl Table {
         for column in &self.columns {
             if let (Some(found), Some(wanted)) = (self.find(column), &column.data_type) {
                 let wider = common_type(self.dialect, &found.data_type, wanted);
-                narrow.extend(wider.map(|it| (found, it)));
+                let is_own = |(name, earlier): &(String, String)| {
+                    *name == column.name && is_same(&found.data_type, earlier)
+                };
+                narrow.extend(wider.and_then(|wider| match &self.narrower {
+                    // The next widening must recognize the type.
+                    Some(narrower) => narrower.iter().any(is_own).then(|| (found, wanted.clone())),
+                    None => Some((found, wider)),
+                }));
             }
         }
         narrow
@@ -76,10 +68,7 @@ impl Table {
     }
 
     /// MySQL's `CREATE TABLE` for a table that exists. Empty for the other databases.
-    pub(super) async fn shown_definition(
-        &self,
-        driver: &mut dyn Driver,
-    ) -> Result<String, SinkError> {
+    async fn shown_definition(&self, driver: &mut dyn Driver) -> Result<String, SinkError> {
         if self.dialect != DatabaseDialect::Mysql {
             return Ok(String::new());
         }
@@ -100,7 +89,7 @@ fn attributes<'a>(definition: &'a str, column: &Column) -> &'a str {
     rest.unwrap_or_default().trim_end_matches(',')
 }
 
-fn is_same(found: &str, declared: &str) -> bool {
+pub(super) fn is_same(found: &str, declared: &str) -> bool {
     plain(found) == plain(declared)
 }
 
@@ -141,7 +130,9 @@ fn common_type(dialect: DatabaseDialect, found: &str, wanted: &str) -> Option<St
     let (old, new) = (plain(found), plain(wanted));
     let is_wider = match (digits(&old), digits(&new)) {
         // SQLite keeps any value in any column, but rounds a long decimal in one for numbers.
-        _ if dialect == DatabaseDialect::Sqlite => old == "numeric" && new == "text",
+        _ if dialect == DatabaseDialect::Sqlite => {
+            matches!(&*old, "numeric" | "int") && new == "text"
+        }
         (Some(old), Some(new)) if old.0 >= new.0 && old.1 >= new.1 => false,
         (Some(old), Some(new)) if old.0 > new.0 || old.1 > new.1 => {
             let places = old.1.max(new.1);

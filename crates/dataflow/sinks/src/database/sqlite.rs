@@ -235,7 +235,6 @@ mod tests {
     use mainstem_plugin::{Partition, Position};
 
     use super::*;
-    use crate::database::tables::Owner;
     use crate::{Action, AllowedDdl, Database, RowChange, RowColumn};
 
     fn file(dir: &tempfile::TempDir) -> PathBuf {
@@ -254,7 +253,7 @@ mod tests {
     fn open(dir: &tempfile::TempDir, pragma: &str) -> (Database, Vec<Position>) {
         let driver = Sqlite::open(&file(dir)).unwrap().with_wal().unwrap();
         driver.connection.execute_batch(pragma).unwrap();
-        let opened = Database::open(Box::new(driver), Owner::Connector("live"));
+        let opened = Database::open(Box::new(driver), "live");
         let mut database = block_on(opened).unwrap();
         let positions = block_on(database.claim(&[partition()])).unwrap();
         (database, positions)

@@ -49,6 +49,8 @@ pub struct Table {
     pub(super) is_created: bool,
     /// The comment that it gets if it is created.
     pub(super) comment: Option<String>,
+    /// If set, only a column that still has one of these names and types is widened.
+    pub(super) narrower: Option<Vec<(String, String)>>,
 }
 
 impl Table {
@@ -89,6 +91,7 @@ impl Table {
             found: Arc::default(),
             is_created: false,
             comment: None,
+            narrower: None,
         })
     }
 
@@ -143,6 +146,7 @@ impl Table {
             found: found.collect(),
             is_created: false,
             comment: None,
+            narrower: None,
         }
     }
 
@@ -203,8 +207,13 @@ impl Table {
         }
     }
 
-    fn definition(&self, column: &RowColumn) -> Option<String> {
+    pub(super) fn definition(&self, column: &RowColumn) -> Option<String> {
         let name = self.dialect.quote(&column.name);
+        Some(format!("{name} {}", self.declared_type(column)?))
+    }
+
+    /// The type that a new table gives the column.
+    pub(super) fn declared_type(&self, column: &RowColumn) -> Option<String> {
         let is_key = self
             .key
             .iter()
@@ -212,10 +221,28 @@ impl Table {
         // MySQL indexes only columns with a length, and counts four bytes for a character.
         let share = MYSQL_KEY_BYTES / self.key.len().max(1);
         Some(match column.data_type.as_deref()? {
-            "LONGTEXT" if is_key => format!("{name} VARCHAR({})", share / 4),
-            "LONGBLOB" if is_key => format!("{name} VARBINARY({share})"),
-            data_type => format!("{name} {data_type}"),
+            "LONGTEXT" if is_key => format!("VARCHAR({})", share / 4),
+            "LONGBLOB" if is_key => format!("VARBINARY({share})"),
+            data_type => data_type.to_owned(),
         })
+    }
+
+    /// Writes NULL to those columns of earlier rows that the table has, and the rows lack.
+    pub(crate) fn clear_dropped(&mut self, earlier: &RowLayout) {
+        for field in earlier.schema.fields() {
+            let column = RowColumn {
+                name: field.name().clone(),
+                data_type: None,
+            };
+            let found = self.find(&column);
+            if found.is_some() && self.columns.iter().all(|it| self.find(it) != found) {
+                self.columns.push(column);
+            }
+        }
+    }
+
+    pub(crate) fn width(&self) -> usize {
+        self.columns.len()
     }
 
     pub(super) fn can_widen(&self) -> bool {
@@ -243,7 +270,7 @@ impl Table {
     }
 
     /// The error for the first column that may refuse every row of the layout.
-    pub(super) fn misfit(&self, layout: &RowLayout) -> Option<SinkError> {
+    pub(crate) fn misfit(&self, layout: &RowLayout) -> Option<SinkError> {
         let mut columns = self.columns.iter().zip(layout.schema.fields());
         columns.find_map(|(column, field)| {
             let found = self.find(column)?;
@@ -380,7 +407,7 @@ impl Table {
         }
     }
 
-    fn names(&self, columns: &[usize]) -> String {
+    pub(super) fn names(&self, columns: &[usize]) -> String {
         list(
             columns
                 .iter()
@@ -401,7 +428,7 @@ impl Table {
         })
     }
 
-    fn missing(&self) -> impl Iterator<Item = &RowColumn> {
+    pub(super) fn missing(&self) -> impl Iterator<Item = &RowColumn> {
         let columns = self.columns.iter();
         columns.filter(|column| column.data_type.is_some() && self.find(column).is_none())
     }

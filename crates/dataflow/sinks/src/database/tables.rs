@@ -9,14 +9,13 @@ use mainstem_plugin::{Partition, Position};
 
 use super::action::Action;
 use super::capture::{self, CapturedDatabase};
-use super::claims::{Claims, Past};
+use super::claims::{Claims, Past, SQL_SINK};
 use super::commit::{Commit, Seal, is_about_table};
 use super::definition::{AllowedDdl, check_unaltered, define_alone, define_inside};
 use super::dialect::DatabaseDialect;
-use super::job_claim::JobClaim;
 use super::mysql::Mysql;
 use super::mysql::server::MysqlServer;
-use super::plan::{RowChange, Statement};
+use super::plan::RowChange;
 use super::postgres::{self, Postgres};
 use super::server::PostgresServer;
 use super::sqlite::Sqlite;
@@ -24,47 +23,37 @@ use super::table::{Column, Table};
 use super::{Driver, end};
 use crate::error::mysql_codes;
 use crate::limits::TABLES_MAX;
-use crate::{RefusedRow, RowLayout, SinkError, TableCopyJob};
-
-/// Who writes. This decides how the positions are stored.
-pub(crate) enum Owner<'a> {
-    Connector(&'a str),
-    Job { job: TableCopyJob, table: &'a str },
-}
-
-enum Claim {
-    Connector(Box<Claims>),
-    Job(Box<JobClaim>),
-}
+use crate::{RefusedRow, SinkError};
 
 /// A transaction that gets its rows in parts.
 #[derive(Clone, Copy, Default)]
-struct Large {
-    has_rows: bool,
+pub(super) struct Large {
     /// True if it has created or widened a table.
-    has_definitions: bool,
+    pub(super) has_definitions: bool,
 }
 
 /// One task's connection. After an error other than [`SinkError::Refused`], open a new one.
 pub struct Database {
-    driver: Box<dyn Driver>,
-    claim: Claim,
+    pub(super) driver: Box<dyn Driver>,
+    pub(super) claims: Claims,
+    /// A SQL sink has only one table, so another sink writes the row that a foreign key refers to. A connector may have yet to read it.
+    pub(super) awaits_references: bool,
     /// The columns of tables, as they were last read.
-    known: BTreeMap<String, Arc<[Column]>>,
-    /// The tables that a connector's positions name, or will name after the next commit.
+    pub(super) known: BTreeMap<String, Arc<[Column]>>,
+    /// The tables that the positions name, or will name after the next commit.
     written: BTreeSet<String>,
     /// Those that the next commit adds.
-    unnamed: BTreeMap<String, Past>,
+    pub(super) unnamed: BTreeMap<String, Past>,
     /// See [`Self::note_gap`].
     new_gap: Option<String>,
     /// Set from the first part of a transaction until its commit.
-    large: Option<Large>,
+    pub(super) large: Option<Large>,
     /// In MySQL, a definition would commit the earlier parts. So it needs another connection.
     mysql: Option<Box<MysqlServer>>,
     /// As the last [`Self::prepare`] has permitted.
     skips_tables: bool,
     /// Keeps the source of this sink from capturing the tables that it creates.
-    comment: Option<String>,
+    pub(super) comment: Option<String>,
 }
 
 impl Database {
@@ -72,58 +61,43 @@ impl Database {
         server: &'a PostgresServer,
         connector: &'a str,
     ) -> BoxFuture<'a, Result<Self, SinkError>> {
-        Box::pin(async move { Self::postgres_for(server, Owner::Connector(connector)).await })
+        Box::pin(Self::open(Box::new(Postgres::pooled(server)), connector))
     }
 
     pub fn mysql<'a>(
         server: &'a MysqlServer,
         connector: &'a str,
     ) -> BoxFuture<'a, Result<Self, SinkError>> {
-        Box::pin(async move { Self::mysql_for(server, Owner::Connector(connector)).await })
+        Box::pin(async move {
+            let mut database =
+                Self::open(Box::new(Mysql::connect(server).await?), connector).await?;
+            database.mysql = Some(Box::new(server.clone()));
+            Ok(database)
+        })
     }
 
     pub fn sqlite<'a>(
         file: &'a Path,
         connector: &'a str,
     ) -> BoxFuture<'a, Result<Self, SinkError>> {
-        Box::pin(async move { Self::sqlite_for(file, Owner::Connector(connector)).await })
+        Box::pin(
+            async move { Self::open(Box::new(Sqlite::open(file)?.with_wal()?), connector).await },
+        )
     }
 
-    pub(crate) async fn postgres_for(
-        server: &PostgresServer,
-        owner: Owner<'_>,
-    ) -> Result<Self, SinkError> {
-        Self::open(Box::new(Postgres::pooled(server)), owner).await
-    }
-
-    pub(crate) async fn mysql_for(
-        server: &MysqlServer,
-        owner: Owner<'_>,
-    ) -> Result<Self, SinkError> {
-        let mut database = Self::open(Box::new(Mysql::connect(server).await?), owner).await?;
-        database.mysql = Some(Box::new(server.clone()));
-        Ok(database)
-    }
-
-    pub(crate) async fn sqlite_for(file: &Path, owner: Owner<'_>) -> Result<Self, SinkError> {
-        Self::open(Box::new(Sqlite::open(file)?.with_wal()?), owner).await
+    /// What a SQL sink passes as its `connector`.
+    pub(crate) fn sql_sink(name: &str, table: &str) -> String {
+        format!("{SQL_SINK}{table}/{name}")
     }
 
     pub(super) async fn open(
         mut driver: Box<dyn Driver>,
-        owner: Owner<'_>,
+        connector: &str,
     ) -> Result<Self, SinkError> {
-        let claim = match owner {
-            Owner::Connector(name) => {
-                Claim::Connector(Box::new(Claims::open(&mut *driver, name).await?))
-            }
-            Owner::Job { job, table } => {
-                Claim::Job(Box::new(JobClaim::new(driver.dialect(), table, job)?))
-            }
-        };
         Ok(Self {
+            claims: Claims::open(&mut *driver, connector).await?,
             driver,
-            claim,
+            awaits_references: false,
             known: BTreeMap::new(),
             written: BTreeSet::new(),
             unnamed: BTreeMap::new(),
@@ -140,17 +114,7 @@ impl Database {
         &'a mut self,
         partitions: &'a [Arc<Partition>],
     ) -> BoxFuture<'a, Result<Vec<Position>, SinkError>> {
-        Box::pin(async move {
-            match &mut self.claim {
-                Claim::Connector(claims) => claims.claim(&mut *self.driver, partitions).await,
-                Claim::Job(claim) => {
-                    let driver = &mut *self.driver;
-                    self.comment =
-                        capture::check_job(driver, &claim.job, &claim.table.name).await?;
-                    claim.claim(driver, partitions).await
-                }
-            }
-        })
+        Box::pin(self.claims.claim(&mut *self.driver, partitions))
     }
 
     /// Fails if the source captures one of these tables. It won't capture those that are created from now on.
@@ -172,56 +136,7 @@ impl Database {
 
     /// True until a repair has closed that gap. Don't call it between the parts of a transaction.
     pub fn has_gap(&mut self) -> BoxFuture<'_, Result<bool, SinkError>> {
-        Box::pin(async move {
-            match &self.claim {
-                Claim::Connector(claims) => claims.has_gap(&mut *self.driver).await,
-                Claim::Job(_) => Ok(false),
-            }
-        })
-    }
-
-    pub(crate) fn is_refilling(&self) -> bool {
-        matches!(&self.claim, Claim::Job(claim) if claim.is_refilling)
-    }
-
-    /// False if another sink writes to the job's table, or if the login can't tell.
-    pub(crate) async fn may_truncate(&mut self) -> Result<bool, SinkError> {
-        let Claim::Job(claim) = &self.claim else {
-            return Ok(false);
-        };
-        match claim.check_unshared(&mut *self.driver).await {
-            Err(SinkError::SharedTable { .. } | SinkError::HiddenSinks { .. }) => Ok(false),
-            checked => checked.map(|()| true),
-        }
-    }
-
-    /// Makes the job's next commit replace all rows, including those of its earlier parts.
-    pub(crate) async fn truncate(&mut self) -> Result<(), SinkError> {
-        if let Claim::Job(claim) = &mut self.claim {
-            (claim.is_refilling, claim.starts_empty) = (true, true);
-            if let Some(large) = &mut self.large {
-                large.has_rows = false;
-                claim.empty(&mut *self.driver).await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// True if a refill that ended now would delete rows, and store none.
-    pub(crate) async fn would_only_empty(&mut self, table: &Table) -> Result<bool, SinkError> {
-        Ok(match self.large {
-            _ if !self.is_refilling() => false,
-            Some(large) => !large.has_rows,
-            None => !self.is_empty(table).await?,
-        })
-    }
-
-    /// See [`JobClaim::has_other_copy`].
-    pub(crate) async fn has_other_copy(&mut self, has_key: bool) -> Result<bool, SinkError> {
-        match &self.claim {
-            Claim::Connector(_) => Ok(false),
-            Claim::Job(claim) => claim.has_other_copy(&mut *self.driver, has_key).await,
-        }
+        Box::pin(self.claims.has_gap(&mut *self.driver))
     }
 
     /// False also if the login may only write to the table.
@@ -246,41 +161,6 @@ impl Database {
             }
             rows => Ok(rows?.is_empty()),
         }
-    }
-
-    /// Checks that a table, if it exists, can keep every possible row of a layout. It changes nothing but the columns that have become wider.
-    pub(crate) async fn check(
-        &mut self,
-        table: &mut Table,
-        layout: &RowLayout,
-    ) -> Result<(), SinkError> {
-        let driver = &mut *self.driver;
-        table.found = driver.columns(table).await?.into();
-        if table.found.is_empty() {
-            return Ok(());
-        }
-        if let Claim::Job(claim) = &self.claim
-            && !claim.job.narrower.is_empty()
-        {
-            let definition = table.shown_definition(driver).await?;
-            for statement in table.retype(layout, &claim.job.narrower, &definition) {
-                driver.begin_definition().await?;
-                let retyped = driver.script(&statement).await;
-                end(driver, retyped).await?;
-                table.found = driver.columns(table).await?.into();
-            }
-        }
-        table.check_layout(layout)?;
-        if let Claim::Job(claim) = &mut self.claim {
-            claim.misfit = table.misfit(layout);
-        }
-        // This fails if the table has no unique index for the primary key.
-        let write = Statement::new(table, table.write_action());
-        driver.begin().await?;
-        let tried = driver.run(&write, &[]).await;
-        end(driver, tried).await?;
-        self.known.insert(table.name.clone(), table.found.clone());
-        Ok(())
     }
 
     /// Creates and widens the tables that the changes need. Refuses the changes that still lack a column.
@@ -313,19 +193,11 @@ impl Database {
                 *problem = problem.take().or_else(|| table.check_columns().err());
             }
             for change in changes.iter().filter(|it| it.action == Action::Truncate) {
-                if let Claim::Connector(claims) = &self.claim {
-                    match claims
-                        .check_unshared(&mut *self.driver, &tables[change.table].name)
-                        .await
-                    {
-                        Err(
-                            shared
-                            @ (SinkError::SharedTable { .. } | SinkError::HiddenSinks { .. }),
-                        ) => {
-                            problems[change.table] = Some(shared);
-                        }
-                        checked => checked?,
+                match self.check_unshared(&tables[change.table]).await {
+                    Err(shared) if shared.is_shared_table() => {
+                        problems[change.table] = Some(shared);
                     }
+                    checked => checked?,
                 }
             }
             let refused = changes.iter().enumerate().filter_map(|(row, change)| {
@@ -372,17 +244,17 @@ impl Database {
         changes: &'a [RowChange<'a>],
     ) -> BoxFuture<'a, Result<(), SinkError>> {
         Box::pin(async move {
-            if self.large.is_none() {
-                self.driver.begin_large().await?;
-                self.large = Some(Large::default());
-                if let Claim::Job(claim) = &self.claim
-                    && claim.is_refilling
-                {
-                    claim.empty(&mut *self.driver).await?;
-                }
-            }
+            self.begin_parts().await?;
             self.store(tables, changes, None).await
         })
+    }
+
+    pub(super) async fn begin_parts(&mut self) -> Result<(), SinkError> {
+        if self.large.is_none() {
+            self.driver.begin_large().await?;
+            self.large = Some(Large::default());
+        }
+        Ok(())
     }
 
     /// Without positions, the transaction stays open.
@@ -392,22 +264,17 @@ impl Database {
         changes: &[RowChange<'_>],
         positions: Option<&[Position]>,
     ) -> Result<(), SinkError> {
-        let seal = match (&self.claim, positions) {
-            (_, None) => Seal::NONE,
-            (Claim::Connector(claims), Some(positions)) => {
-                let mut seal = claims.seal(positions)?;
-                seal.steps
-                    .push(claims.written(&self.unnamed, self.new_gap.as_ref()));
-                seal
-            }
-            (Claim::Job(claim), Some(positions)) => claim.seal(positions),
-        };
+        let mut seal = Seal::NONE;
+        if let Some(positions) = positions {
+            seal = self.claims.seal(positions)?;
+            seal.steps
+                .push(self.claims.written(&self.unnamed, self.new_gap.as_ref()));
+        }
         let commit = Commit {
             tables,
             changes,
             seal,
-            // A job has only one table, so another sink writes the row that a foreign key refers to. A connector may have yet to read it.
-            awaits_references: matches!(self.claim, Claim::Job(_)),
+            awaits_references: self.awaits_references,
             is_part: self.large.is_some(),
             skips_tables: self.skips_tables,
         };
@@ -431,53 +298,26 @@ impl Database {
             }
             return Err(error);
         }
-        if let (Some(large), None) = (&mut self.large, positions) {
-            large.has_rows |= !changes.is_empty();
-            return Ok(());
-        }
-        (self.large, self.new_gap) = (None, None);
-        self.unnamed.clear();
-        if let Claim::Job(claim) = &mut self.claim {
-            (claim.is_refilling, claim.starts_empty) = (false, false);
+        if positions.is_some() {
+            (self.large, self.new_gap) = (None, None);
+            self.unnamed.clear();
         }
         Ok(())
     }
 
-    /// Makes the next commit of a connector name a table among its positions.
-    async fn name(&mut self, table: &Table) -> Result<(), SinkError> {
+    /// Makes the next commit name a table among its positions.
+    pub(crate) async fn name(&mut self, table: &Table) -> Result<(), SinkError> {
         if table.found.is_empty() || self.written.contains(&table.name) {
             return Ok(());
         }
-        // A denied query would end the open transaction of PostgreSQL.
-        let is_guarded = self.large.is_some() && self.driver.dialect() == DatabaseDialect::Postgres;
-        if is_guarded {
-            self.driver.script("SAVEPOINT look").await?;
-        }
-        let is_empty = self.is_empty(table).await;
-        if is_guarded {
-            self.driver
-                .script("ROLLBACK TO look; RELEASE SAVEPOINT look")
-                .await?;
-        }
-        let has_rows = !is_empty?;
-        if let Claim::Connector(claims) = &self.claim {
-            let past = claims
-                .past(&mut *self.driver, &table.name, has_rows)
-                .await?;
-            self.unnamed
-                .extend(past.map(|past| (table.name.clone(), past)));
-        }
+        let has_rows = !self.is_empty(table).await?;
+        let past = self
+            .claims
+            .past(&mut *self.driver, &table.name, has_rows)
+            .await?;
+        self.unnamed
+            .extend(past.map(|past| (table.name.clone(), past)));
         self.written.insert(table.name.clone());
-        Ok(())
-    }
-
-    /// For a job without positions: makes its next commit store whether it starts with an empty table.
-    pub(crate) async fn note_empty_start(&mut self, table: &Table) -> Result<(), SinkError> {
-        if (self.is_refilling() || self.is_empty(table).await?)
-            && let Claim::Job(claim) = &mut self.claim
-        {
-            claim.starts_empty = true;
-        }
         Ok(())
     }
 

@@ -206,8 +206,10 @@ fn a_wider_column_of_mysql_keeps_its_attributes() {
     table.found = columns(&[("n", "bigint", "")]).into();
     let definition =
         "CREATE TABLE `t` (\n  `n` bigint NOT NULL DEFAULT '0' COMMENT 'a,',\n  KEY `n` (`n`)\n)";
+    let table = table.widening_only(&[("n".to_owned(), DataType::Int64)]);
+    let narrow = table.narrow_columns().into_iter();
     assert_eq!(
-        table.retype(&layout, &[("n".to_owned(), DataType::Int64)], definition),
+        Vec::from_iter(narrow.map(|(column, wider)| table.alter(column, &wider, definition))),
         ["ALTER TABLE `t` MODIFY `n` DOUBLE NOT NULL DEFAULT '0' COMMENT 'a,'"]
     );
 }

@@ -1,7 +1,7 @@
 //! Asks a database which sinks have written to some tables.
 //!
-//! The id of a SQL sink has its table. A connector has a row among its positions for each of its tables; see [`super::claims`]. A connector
-//! without such rows was last run by release 0.4 or earlier, and may have written to any table.
+//! A sink has a row among its positions for each of its tables; see [`super::claims`]. A connector without such rows was last run by release 0.4 or
+//! earlier, and may have written to any table. A SQL sink that hasn't run since release 0.5 has [`super::old_positions`].
 //!
 //! An application leaves no such trace, but PostgreSQL shows which other logins may insert.
 
@@ -9,15 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_plugin::TargetWriter;
 
-use super::claims::{Past, TABLE_PARTITION};
+use super::claims::{POSITIONS as CONNECTORS, Past, TABLE_PARTITION, writer_name};
 use super::dialect::DatabaseDialect;
+use super::old_positions::{JOBS, MOVED, OFFSETS};
 use super::scan::{text_literal, texts};
 use super::{Driver, postgres};
 use crate::SinkError;
 use crate::error::mysql_codes;
-
-const CONNECTORS: &str = "mainstem_connector_positions";
-const JOBS: &str = "mainstem_jobs";
 
 /// Where the wanted tables and the tables of positions are. Sinks with other settings keep their positions in other schemas.
 struct Places {
@@ -43,6 +41,15 @@ pub(super) async fn writers(
         ..TargetWriter::default()
     }));
     Ok(writers)
+}
+
+/// The sinks of a table, as far as this user may read their positions.
+pub(super) async fn sinks(
+    driver: &mut dyn Driver,
+    table: &str,
+) -> Result<Vec<TargetWriter>, SinkError> {
+    let places = Places::read(driver, &[table]).await?;
+    Ok(places.sinks(driver).await?.0)
 }
 
 /// Fails if a sink with another name has copied other topics to the table, or if positions that we may not read could show that.
@@ -201,7 +208,7 @@ impl Places {
         let named = all
             .into_iter()
             .map(|(name, (writer, has_tables))| TargetWriter {
-                name: format!("connector {name}"),
+                name: writer_name(&name),
                 has_earlier_rows: writer.has_earlier_rows || !has_tables,
                 ..writer
             });
@@ -215,8 +222,8 @@ impl Places {
     ) -> Result<Vec<TargetWriter>, SinkError> {
         let from = self.dialect.quote(schema);
         let sql = format!(
-            "SELECT job, topic, topic_id, min(stored_at.partition) FROM {from}.{JOBS} JOIN {from}.mainstem_positions stored_at USING (job)
-            GROUP BY job, topic, topic_id HAVING max(next_offset) > 0"
+            "SELECT job, topic, topic_id, min(stored_at.partition) FROM {from}.{JOBS} JOIN {from}.{OFFSETS} stored_at USING (job)
+            WHERE topic_id <> '{MOVED}' GROUP BY job, topic, topic_id HAVING max(next_offset) > 0"
         );
         let jobs = texts(driver, &sql).await?.into_iter();
         let jobs = jobs.filter_map(|[job, topic, id, first]| {

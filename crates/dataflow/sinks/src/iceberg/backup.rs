@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::catalog::SqliteCatalog;
-use super::{LakeOptions, maintenance, mark, names, targets};
+use super::{LakeOptions, maintenance, names, targets};
 use crate::SinkError;
 
 const FOLDER: &str = "_catalog.backups";
@@ -43,7 +43,7 @@ pub(super) struct Backups {
     folder: String,
     /// The folder's name in [`COMMITS`].
     writer: String,
-    connector: Option<String>,
+    connector: String,
     /// The numbers of the last listing, in order.
     listed: Vec<i64>,
 }
@@ -59,7 +59,7 @@ impl Backups {
     pub(super) fn new(
         options: &LakeOptions,
         catalog: &SqliteCatalog,
-        connector: Option<&str>,
+        connector: &str,
     ) -> Result<Self, SinkError> {
         let file = options.catalog.canonicalize();
         let file = file.map_err(|cause| SinkError::File {
@@ -76,7 +76,7 @@ impl Backups {
         Ok(Self {
             folder: format!("{warehouse}/{FOLDER}/{path}"),
             writer: format!("{LAKE}{}/{path}", inner.map_or(place, |_| "")),
-            connector: connector.map(writer_of),
+            connector: writer_of(connector),
             listed: Vec::new(),
         })
     }
@@ -107,7 +107,7 @@ impl Backups {
         self.listed = self.check(catalog).await?;
         let database = &catalog.database().connection;
         database.execute_batch(CREATE)?;
-        for writer in self.connector.iter().chain([&self.writer]) {
+        for writer in [&self.connector, &self.writer] {
             database.execute(RAISE, [writer])?;
         }
         Ok(())
@@ -116,7 +116,7 @@ impl Backups {
     /// The caller holds the catalog's lock. The previous backup stays, because a crash can tear this one.
     pub(super) async fn write(&mut self, catalog: &SqliteCatalog) -> Result<(), SinkError> {
         let mut all = BTreeMap::new();
-        let own = [COMMITS, mark::EPOCHS, targets::POSITIONS, targets::TARGETS];
+        let own = [COMMITS, targets::POSITIONS, targets::TARGETS];
         for table in [TABLES, NAMESPACES].into_iter().chain(own) {
             let mut rows = rows(&catalog.database().connection, table)?;
             // Each warehouse restores its own backup, because only its sinks can look for later commits in its store.

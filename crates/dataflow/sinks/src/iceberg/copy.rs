@@ -12,10 +12,10 @@ use mainstem_plugin::Position;
 
 use super::widen::is_promotion;
 use super::{
-    AppendTarget, ColumnNames, DELETED, IcebergOptions, Lake, NewTable, PartitionField, RowKey,
-    Stale, UpsertTable, Upserts, partition, upsert,
+    AppendTarget, ColumnNames, DELETED, IcebergOptions, Lake, NewTable, PartitionField, Stale,
+    UpsertTable, Upserts, partition, upsert,
 };
-use crate::{Changes, RowLayout, SinkError};
+use crate::{Changes, Refill, RowLayout, SinkError};
 
 /// How a SQL sink arranges its rows in a lake.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,8 +40,10 @@ pub(crate) struct LakeCopy {
     schema: Schema,
     partition_by: Vec<PartitionField>,
     /// Sorted. Empty in a history.
-    id_columns: Vec<String>,
+    pub(crate) id_columns: Vec<String>,
     upserts: Option<Upserts>,
+    /// Rows of an earlier topic, which the next commit deletes.
+    stale: Vec<RecordBatch>,
 }
 
 impl LakeForm {
@@ -83,20 +85,37 @@ impl LakeCopy {
             partition_by: form.partition_by.clone(),
             id_columns,
             upserts,
+            stale: Vec::new(),
         }
     }
 
-    /// Creates or widens the table.
-    pub(crate) async fn prepare(&mut self, lake: &mut Lake) -> Result<(), SinkError> {
+    /// Creates or widens the table. With `refill`, the next commit removes the rows of earlier topics.
+    pub(crate) async fn prepare(
+        &mut self,
+        lake: &mut Lake,
+        refill: Option<&Refill>,
+    ) -> Result<(), SinkError> {
         let new = NewTable {
             schema: &self.schema,
             partition_by: &self.partition_by,
             id_columns: &self.id_columns,
             properties: &BTreeMap::new(),
         };
-        let target = match lake.load_at(&self.table).await? {
-            Some(target) => target,
-            None => lake.create_at(self.table.clone(), new).await?,
+        let target = match (lake.load_at(&self.table).await?, refill) {
+            (Some(target), Some(refill)) if refill.replaces_all => {
+                lake.replace(target, (&self.schema, &self.id_columns), refill.rows)
+                    .await?;
+                self.load(lake).await?
+            }
+            (Some(target), _) => {
+                let stale = refill
+                    .iter()
+                    .flat_map(|it| &it.earlier)
+                    .flat_map(|it| &it.stale);
+                self.stale = stale.map(|it| it.rows.clone()).collect();
+                target
+            }
+            (None, _) => lake.create_at(self.table.clone(), new).await?,
         };
         self.check(&target)?;
         let is_used = |field: &PartitionField| field.is_in(target.0.metadata());
@@ -134,7 +153,7 @@ impl LakeCopy {
         // Before the filter, so that a refusal has the indexes of the changes.
         target.check(&rows)?;
         let keyed = UpsertTable::new(target.clone(), &self.id_columns)?;
-        let keys = RowKey::of(&rows.project(&keyed.columns())?);
+        let keys = keyed.keys_of(&rows)?;
         let (mut later, mut is_kept) =
             (HashSet::with_capacity(keys.len()), vec![false; keys.len()]);
         for (row, key) in keys.into_iter().enumerate().rev() {
@@ -142,8 +161,13 @@ impl LakeCopy {
         }
         let rows = filter_record_batch(&rows, &BooleanArray::from(is_kept))?;
         let append = target.write(fitted(rows)?).await?;
+        for rows in &self.stale {
+            later.extend(keyed.keys_of(rows)?);
+        }
         let stale = vec![(keyed, Stale::Keys(Vec::from_iter(later)))];
-        upserts.commit(lake, vec![append], stale, positions).await
+        upserts.commit(lake, vec![append], stale, positions).await?;
+        self.stale.clear();
+        Ok(())
     }
 
     /// The table may lack some of our columns, and may have others if they can be null or have a default. Its types may be wider or narrower.
@@ -188,7 +212,11 @@ impl LakeCopy {
     }
 
     /// Changes in the columns of the table, but all nullable. It may have them in another order, and more of them.
-    fn rows(&self, target: &AppendTarget, changes: &Changes) -> Result<RecordBatch, SinkError> {
+    pub(crate) fn rows(
+        &self,
+        target: &AppendTarget,
+        changes: &Changes,
+    ) -> Result<RecordBatch, SinkError> {
         let (schema, defaults) = (target.schema()?, target.defaults()?);
         // The values of a column that was renamed, dropped or replaced with a narrower one would be lost.
         let has_room = |ours: &Field| {

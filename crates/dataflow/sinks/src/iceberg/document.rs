@@ -158,7 +158,10 @@ impl Document {
 }
 
 /// Begins a version whose time isn't before the last one's.
-fn next_version(table: TableMetadata, previous: Option<String>) -> Result<TableMetadataBuilder> {
+pub(super) fn next_version(
+    table: TableMetadata,
+    previous: Option<String>,
+) -> Result<TableMetadataBuilder> {
     let at_ms = latest_ms(&table);
     if at_ms <= names::now_ms() {
         return Ok(table.into_builder(previous));
@@ -188,7 +191,10 @@ fn refs_are_objects(refs: &Value) -> bool {
 /// [`merge`] would silently drop any other update.
 fn check_supported(update: &TableUpdate) -> Result<()> {
     match update {
-        TableUpdate::SetSnapshotRef { ref_name, .. } if ref_name == MAIN_BRANCH => Ok(()),
+        TableUpdate::SetSnapshotRef {
+            ref_name,
+            reference,
+        } if ref_name == MAIN_BRANCH || !reference.is_branch() => Ok(()),
         TableUpdate::AddSchema { .. }
         | TableUpdate::SetCurrentSchema { .. }
         | TableUpdate::AddSnapshot { .. }
@@ -224,6 +230,11 @@ fn merge(mut stored: Value, mut new: Value) -> Value {
             *main = json!({"type": "branch"});
         }
         main["snapshot-id"] = current.clone();
+    }
+    for (name, added) in new["refs"].as_object().into_iter().flatten() {
+        if stored["refs"][name].is_null() {
+            stored["refs"][name] = added.clone();
+        }
     }
     stored
 }

@@ -7,7 +7,8 @@ use std::collections::HashMap;
 use arrow_schema::Schema;
 use iceberg::arrow::schema_to_arrow_schema;
 use iceberg::spec::{
-    MAIN_BRANCH, Operation, Snapshot, SnapshotReference, SnapshotRetention, TableMetadataBuilder,
+    DataFile, MAIN_BRANCH, Operation, Snapshot, SnapshotReference, SnapshotRetention,
+    TableMetadataBuilder,
 };
 use iceberg::table::Table;
 use iceberg::{TableRequirement, TableUpdate};
@@ -16,6 +17,7 @@ use serde_json::Value;
 
 use super::inventory::Inventory;
 use super::maintenance::{Merge, retention};
+use super::replace::Replacement;
 use super::snapshot::Draft;
 use super::{Append, ColumnNames, names, widen};
 use crate::SinkError;
@@ -47,6 +49,7 @@ pub(super) struct Edit<'a> {
 #[derive(Clone, Copy)]
 pub(super) enum Kind<'a> {
     Rows(&'a [Append]),
+    Replace(&'a Replacement, &'a [Append]),
     Widen(&'a Schema),
     Merge(&'a Merge),
     Expire(&'a [i64]),
@@ -74,6 +77,7 @@ impl Edit<'_> {
             Kind::Rows(appends) => {
                 Staged::snapshot(now, rows(table, self.inventory, appends).await?)
             }
+            Kind::Replace(all, appends) => all.stage(now, self.inventory, appends).await?,
             Kind::Merge(merge) => {
                 Staged::snapshot(now, merge.snapshot(table, self.inventory).await?)
             }
@@ -99,7 +103,7 @@ impl Staged {
         }
     }
 
-    fn snapshot(now: &Loaded, (snapshot, written): (Snapshot, Vec<String>)) -> Self {
+    pub(super) fn snapshot(now: &Loaded, (snapshot, written): (Snapshot, Vec<String>)) -> Self {
         // An update that omits a setting of the branch erases it.
         let setting = |name: &str| now.refs[MAIN_BRANCH][name].as_i64();
         let retention = SnapshotRetention::branch(
@@ -137,13 +141,7 @@ async fn rows(
     inventory: &Inventory,
     appends: &[Append],
 ) -> Result<(Snapshot, Vec<String>), SinkError> {
-    let metadata = table.metadata();
-    let (spec_id, mut files) = (metadata.default_partition_spec_id(), Vec::new());
-    for append in appends {
-        check(table, append)?;
-        files.extend(append.files.iter().map(|file| (spec_id, file.clone())));
-        files.extend_from_slice(&append.deletes);
-    }
+    let files = files(table, appends)?;
     let has_rows = appends.iter().any(|append| !append.files.is_empty());
     let operation = match appends.iter().all(|append| append.deletes.is_empty()) {
         true => Operation::Append,
@@ -153,6 +151,17 @@ async fn rows(
     let mut draft = Draft::new(table, inventory).await?;
     draft.add(&files).await?;
     Ok(draft.finish(operation).await?)
+}
+
+/// Each with the id of its partition spec.
+pub(super) fn files(table: &Table, appends: &[Append]) -> Result<Vec<(i32, DataFile)>, SinkError> {
+    let (spec_id, mut files) = (table.metadata().default_partition_spec_id(), Vec::new());
+    for append in appends {
+        check(table, append)?;
+        files.extend(append.files.iter().map(|file| (spec_id, file.clone())));
+        files.extend_from_slice(&append.deletes);
+    }
+    Ok(files)
 }
 
 fn check(table: &Table, append: &Append) -> Result<(), SinkError> {
@@ -195,11 +204,20 @@ fn check_names(base: &Table, now: &Table, wanted: &Schema) -> Result<(), SinkErr
 }
 
 fn widen(table: &Table, wanted: &Schema) -> Result<Update, SinkError> {
-    let Some(schema) = widen::widened(table, wanted)? else {
-        return Ok(Update::default());
-    };
+    let schema = widen::widened(table, wanted)?;
+    Ok(schema.map_or_else(Update::default, |it| set_schema(table, it)))
+}
+
+pub(super) fn set_schema(table: &Table, schema: iceberg::spec::Schema) -> Update {
     let metadata = table.metadata();
-    Ok(Update {
+    let ids = |it: &iceberg::spec::Schema| {
+        std::collections::BTreeSet::from_iter(it.identifier_field_ids())
+    };
+    // Apache's catalog adds no schema twice, and then refuses `LAST_ADDED`.
+    let known = (metadata.schemas_iter())
+        .find(|it| it.as_struct() == schema.as_struct() && ids(it) == ids(&schema));
+    let current = |schema_id| TableUpdate::SetCurrentSchema { schema_id };
+    Update {
         requirements: vec![
             TableRequirement::CurrentSchemaIdMatch {
                 current_schema_id: metadata.current_schema_id(),
@@ -208,13 +226,14 @@ fn widen(table: &Table, wanted: &Schema) -> Result<Update, SinkError> {
                 last_assigned_field_id: metadata.last_column_id(),
             },
         ],
-        updates: vec![
-            TableUpdate::AddSchema { schema },
-            TableUpdate::SetCurrentSchema {
-                schema_id: TableMetadataBuilder::LAST_ADDED,
-            },
-        ],
-    })
+        updates: match known {
+            Some(known) => vec![current(known.schema_id())],
+            None => vec![
+                TableUpdate::AddSchema { schema },
+                current(TableMetadataBuilder::LAST_ADDED),
+            ],
+        },
+    }
 }
 
 fn expire(now: &Loaded, ids: &[i64]) -> Result<Update, SinkError> {

@@ -22,6 +22,7 @@ use super::maintenance::{Maintainer, retention};
 use super::mark::{self, JobMark};
 use super::partition::{self, PartitionField};
 use super::remote::{Remote, RemoteCatalog};
+use super::replace::Replacement;
 use super::{Defaults, IcebergOptions, LakeOptions, names, upsert, widen, write};
 use crate::limits::TENDED_TABLES_MAX;
 use crate::{SinkError, TableCopyJob};
@@ -30,6 +31,8 @@ use crate::{SinkError, TableCopyJob};
 pub struct Lake {
     home: Home,
     maintainers: Mutex<BTreeMap<TableIdent, Maintainer>>,
+    /// See [`Self::replace`].
+    pub(super) replacement: Option<Box<Replacement>>,
 }
 
 /// The definition of a table.
@@ -61,6 +64,7 @@ impl Lake {
         Self {
             home,
             maintainers: Mutex::default(),
+            replacement: None,
         }
     }
 
@@ -70,19 +74,20 @@ impl Lake {
     ) -> BoxFuture<'a, Result<Self, SinkError>> {
         Box::pin(async move {
             Ok(Self::new(Home::Local(Box::new(
-                Local::open(options, connector).await?,
+                Local::open(options, connector, None).await?,
             ))))
         })
     }
 
     /// The lake of a SQL sink. Each commit must have an append to this table, because the table holds the positions.
-    pub(crate) fn for_job(
+    pub(crate) async fn for_job(
         table: &IcebergOptions,
         files: &Files,
         job: TableCopyJob,
     ) -> Result<Self, SinkError> {
         let options = LakeOptions::within(&table.warehouse, files);
-        let local = Local::for_job(&options, JobMark::new(job, table.name()))?;
+        let mark = JobMark::new(job, table.name());
+        let local = Local::open(&options, &mark.connector(), Some(mark)).await?;
         Ok(Self::new(Home::Local(Box::new(local))))
     }
 
@@ -140,6 +145,9 @@ impl Lake {
         &self,
         name: &TableIdent,
     ) -> Result<Option<AppendTarget>, SinkError> {
+        if let Some(all) = &self.replacement {
+            return Ok(Some(self.target(all.empty.clone())));
+        }
         Ok(self
             .home
             .load(name)
@@ -219,6 +227,13 @@ impl Lake {
         positions: &'a [Position],
     ) -> BoxFuture<'a, Result<(), SinkError>> {
         Box::pin(async move {
+            if let Some(all) = &self.replacement {
+                let target = self.target(all.empty.clone());
+                let edit = target.edit(Kind::Replace(all, &appends));
+                self.home.commit(&[edit], Some(positions)).await?;
+                self.replacement = None;
+                return Ok(());
+            }
             // A remote catalog needs a snapshot even for positions alone. Without a table there are no rows that could be repeated.
             if let (Home::Remote(remote), []) = (&self.home, &appends[..]) {
                 appends.extend(remote.load().await?.map(|now| Append::empty(&now.table)));
@@ -250,6 +265,14 @@ impl Lake {
             }
             Ok(())
         })
+    }
+
+    /// Changes the rows of a table beside its sink. It needs no claim.
+    pub(super) async fn correct(&mut self, append: Append) -> Result<(), SinkError> {
+        let (target, appends) = (self.target(append.table.clone()), [append]);
+        self.home
+            .commit(&[target.edit(Kind::Rows(&appends))], None)
+            .await
     }
 
     /// The tables that the connector has filled, and that are gone. A REST catalog has no record of them.

@@ -20,50 +20,51 @@ use super::restore::restore;
 use super::targets::Targets;
 use super::{LakeOptions, Loaded, Update};
 use crate::SinkError;
-use crate::database::claims::{self, Claims};
+use crate::database::claims::Claims;
 use crate::database::{Driver, end};
 
 pub(super) struct Local {
     pub(super) catalog: SqliteCatalog,
     backups: Backups,
+    claims: Claims,
     claim: Claim,
 }
 
-/// How the positions are stored.
+/// Which copy of the positions a start continues at.
 enum Claim {
-    Connector(Box<Claims>, Targets),
+    /// The catalog's, because a commit may skip some tables.
+    Connector(Targets),
     Job(JobMark),
 }
 
 impl Local {
-    pub(super) async fn open(options: &LakeOptions, connector: &str) -> Result<Self, SinkError> {
+    /// Without `job`, it is a connector's.
+    pub(super) async fn open(
+        options: &LakeOptions,
+        connector: &str,
+        job: Option<JobMark>,
+    ) -> Result<Self, SinkError> {
         let mut catalog = SqliteCatalog::open(options)?;
-        let claims = Box::new(Claims::open(catalog.driver(), connector).await?);
         Ok(Self {
-            claim: Claim::Connector(claims, Targets::open(&catalog, connector)?),
-            backups: Backups::new(options, &catalog, Some(connector))?,
-            catalog,
-        })
-    }
-
-    pub(super) fn for_job(options: &LakeOptions, mark: JobMark) -> Result<Self, SinkError> {
-        let catalog = SqliteCatalog::open(options)?;
-        Ok(Self {
-            claim: Claim::Job(mark),
-            backups: Backups::new(options, &catalog, None)?,
+            claims: Claims::open(catalog.driver(), connector).await?,
+            claim: match job {
+                Some(mark) => Claim::Job(mark),
+                None => Claim::Connector(Targets::open(&catalog, connector)?),
+            },
+            backups: Backups::new(options, &catalog, connector)?,
             catalog,
         })
     }
 
     pub(super) fn name_tables(&mut self, names: Vec<TableIdent>) {
-        if let Claim::Connector(_, targets) = &mut self.claim {
+        if let Claim::Connector(targets) = &mut self.claim {
             targets.named = names;
         }
     }
 
     pub(super) fn dropped_tables(&self) -> Result<Vec<String>, SinkError> {
         match &self.claim {
-            Claim::Connector(_, targets) => targets.dropped(&self.catalog),
+            Claim::Connector(targets) => targets.dropped(&self.catalog),
             Claim::Job(_) => Ok(Vec::new()),
         }
     }
@@ -84,8 +85,9 @@ impl Local {
         self.begin().await?;
         let restored = self.restore().await;
         end(self.catalog.driver(), restored).await?;
+        let claims = &mut self.claims;
         let positions = match &mut self.claim {
-            Claim::Connector(claims, targets) => {
+            Claim::Connector(targets) => {
                 // This refuses positions that we can't read, before anything changes.
                 claims.claim(self.catalog.driver(), &[]).await?;
                 self.catalog.driver().begin().await?;
@@ -95,7 +97,7 @@ impl Local {
                 targets.note(&positions);
                 positions
             }
-            Claim::Job(mark) => mark.claim(&mut self.catalog, partitions).await?,
+            Claim::Job(mark) => mark.claim((&mut self.catalog, claims), partitions).await?,
         };
         // The backup needs the new epochs, and perhaps a commit that a crash has kept from it.
         self.commit(&[], None).await?;
@@ -104,8 +106,6 @@ impl Local {
 
     async fn restore(&mut self) -> Result<(), SinkError> {
         if let Some(backup) = self.backups.take_newer(&self.catalog).await? {
-            // A SQL sink restores the positions of the connectors, too.
-            self.catalog.driver().script(claims::CREATE).await?;
             restore(&self.catalog, &backup).await?;
             self.catalog.clear_warnings();
         }
@@ -135,7 +135,7 @@ impl Local {
         let is_conflict = matches!(applied, Err(SinkError::Conflict { .. }));
         let mut ended = end(self.catalog.driver(), applied).await;
         if ended.is_ok() {
-            if let Claim::Connector(_, targets) = &mut self.claim {
+            if let Claim::Connector(targets) = &mut self.claim {
                 targets.note(positions.unwrap_or_default());
             }
             ended = self.back_up().await;
@@ -155,21 +155,19 @@ impl Local {
 
     /// Checks the claim. Returns the positions as properties of the tables.
     async fn seal(&mut self, positions: &[Position]) -> Result<HashMap<String, String>, SinkError> {
-        match &self.claim {
-            Claim::Connector(claims, targets) => {
-                let are_unchanged = targets.are_unchanged(&self.catalog, positions)?;
-                // A task that was replaced must stop, so this error comes first.
-                claims.seal(positions)?.write(self.catalog.driver()).await?;
-                match are_unchanged {
-                    true => Ok(targets.properties(positions)),
-                    false => Err(targets.moved()),
-                }
-            }
-            Claim::Job(mark) => {
-                mark.check(&mut self.catalog).await?;
-                Ok(mark.properties(positions))
-            }
-        }
+        let properties = match &self.claim {
+            Claim::Connector(targets) => match targets.are_unchanged(&self.catalog, positions)? {
+                true => Ok(targets.properties(positions)),
+                false => Err(targets.moved()),
+            },
+            Claim::Job(mark) => Ok(mark.properties(positions)),
+        };
+        // A task that was replaced must stop, so this error comes first.
+        self.claims
+            .seal(positions)?
+            .write(self.catalog.driver())
+            .await?;
+        properties
     }
 
     async fn apply(
@@ -184,7 +182,7 @@ impl Local {
             None => HashMap::new(),
         };
         let targets = match &self.claim {
-            Claim::Connector(_, targets) => positions.map(|positions| (targets, positions)),
+            Claim::Connector(targets) => positions.map(|positions| (targets, positions)),
             Claim::Job(_) => None,
         };
         // All edits are staged first, so that a conflict leaves no metadata file behind.

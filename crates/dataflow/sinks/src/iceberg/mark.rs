@@ -2,7 +2,7 @@
 //!
 //! Invariant: a position that this release can't read is refused, because skipping it would repeat rows.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use iceberg::TableIdent;
@@ -11,18 +11,13 @@ use mainstem_plugin::{Partition, Position};
 
 use super::catalog::SqliteCatalog;
 use crate::database::Driver;
-use crate::{SinkError, TableCopyJob, positions};
-
-pub(super) const EPOCHS: &str = "mainstem_jobs";
-pub(super) const JOBS: &str =
-    "CREATE TABLE IF NOT EXISTS mainstem_jobs (job TEXT PRIMARY KEY, epoch INTEGER NOT NULL)";
-const RAISE_EPOCH: &str = "INSERT INTO mainstem_jobs VALUES ($1, 1)
-    ON CONFLICT (job) DO UPDATE SET epoch = epoch + 1 RETURNING epoch";
-const EPOCH: &str = "SELECT epoch FROM mainstem_jobs WHERE job = $1";
+use crate::database::claims::{Claims, SQL_SINK};
+use crate::database::old_positions::{JOBS, MOVED};
+use crate::{SinkError, TableCopyJob};
 
 /// The format of all positions in a table. Without this property, it is version 1.
 const VERSION: &str = "mainstem.positions-version";
-/// The name of a SQL sink follows.
+/// Release 0.5 and earlier put the name of a SQL sink after this. The value is `<topic id> 0:123 1:44`, or [`MOVED`] after a later commit.
 pub(super) const JOB_PREFIX: &str = "mainstem.job.";
 /// The name of a connector follows, then a topic id, a partition, and what the property holds.
 const CONNECTOR_PREFIX: &str = "mainstem.connector.";
@@ -31,12 +26,12 @@ pub(super) const NEXT_OFFSET: &str = "next-offset";
 /// The next offsets of a connector, by topic id and partition.
 pub(super) type Offsets = BTreeMap<(String, i32), i64>;
 
-/// The right of a SQL sink to commit. Its epoch is in the catalog, and its positions are in its table: `<topic id> 0:123 1:44`.
+/// The positions of a SQL sink. They are stored as those of a connector, but only the table's count, because it has no other.
 pub(super) struct JobMark {
     job: TableCopyJob,
     table: TableIdent,
-    /// `None` before the claim.
-    epoch: Option<i64>,
+    /// True if the next commit must stop release 0.5 from continuing at its own positions.
+    has_old_mark: bool,
 }
 
 impl JobMark {
@@ -44,53 +39,63 @@ impl JobMark {
         Self {
             job,
             table,
-            epoch: None,
+            has_old_mark: false,
         }
+    }
+
+    /// The owner of its epochs in the catalog.
+    pub(super) fn connector(&self) -> String {
+        crate::Database::sql_sink(&self.job.name, &self.table.to_string())
     }
 
     /// Takes the job over from any other worker, and returns its positions.
     pub(super) async fn claim(
         &mut self,
-        catalog: &mut SqliteCatalog,
+        (catalog, claims): (&mut SqliteCatalog, &mut Claims),
         partitions: &[Arc<Partition>],
     ) -> Result<Vec<Position>, SinkError> {
         // A refusal must change nothing, not even the epoch.
         self.read(catalog).await?;
-        catalog.driver().script(JOBS).await?;
-        self.epoch = self.ask(catalog, RAISE_EPOCH).await?;
-        Ok(positions::of(partitions, &self.read(catalog).await?))
-    }
-
-    /// The caller holds the catalog's lock, so no claim can come between this check and the commit.
-    pub(super) async fn check(&self, catalog: &mut SqliteCatalog) -> Result<(), SinkError> {
-        let own = self.epoch.ok_or(SinkError::Unclaimed)?;
-        match self.ask(catalog, EPOCH).await? == Some(own) {
-            true => Ok(()),
-            false => Err(SinkError::fenced(&self.job.name)),
+        if catalog.database().connection.table_exists(None, JOBS)? {
+            let fence = format!("UPDATE {JOBS} SET epoch = epoch + 1 WHERE job = $1");
+            catalog
+                .driver()
+                .query(&fence, &[&self.connector()[SQL_SINK.len()..]])
+                .await?;
         }
+        claims.claim(catalog.driver(), partitions).await?;
+        let stored = self.read(catalog).await?;
+        let positions = partitions.iter().cloned().filter_map(|partition| {
+            let next = *stored.get(&(self.job.topic_id.clone(), partition.index))?;
+            Some(Position { partition, next })
+        });
+        Ok(positions.collect())
     }
 
     /// The positions as properties of the table.
     pub(super) fn properties(&self, positions: &[Position]) -> HashMap<String, String> {
-        let mut mark = self.job.topic_id.clone();
-        mark.extend(
-            positions
-                .iter()
-                .map(|it| format!(" {}:{}", it.partition.index, it.next)),
-        );
-        HashMap::from([(property(&self.job), mark)])
+        let own = positions.iter().map(|it| {
+            let key = connector_key(&owner(&self.job), &it.partition, NEXT_OFFSET);
+            (key, it.next.to_string())
+        });
+        let moved = self
+            .has_old_mark
+            .then(|| (property(&self.job), MOVED.to_owned()));
+        own.chain(moved).collect()
     }
 
-    async fn ask(&self, catalog: &mut SqliteCatalog, sql: &str) -> Result<Option<i64>, SinkError> {
-        let id = format!("{}/{}", self.table, self.job.name);
-        let rows = catalog.driver().query(sql, &[&id]).await?;
-        Ok(rows.concat().pop().flatten())
-    }
-
-    async fn read(&self, catalog: &SqliteCatalog) -> Result<BTreeMap<i32, i64>, SinkError> {
-        match catalog.load(&self.table).await? {
-            Some(now) => read(&now.table, &self.job),
-            None => Ok(BTreeMap::new()),
+    async fn read(&mut self, catalog: &SqliteCatalog) -> Result<Offsets, SinkError> {
+        let Some(now) = catalog.load(&self.table).await? else {
+            return Ok(Offsets::new());
+        };
+        let mut offsets = connector_offsets(&now.table, &owner(&self.job))?;
+        let old = old_offsets(&now.table, &self.job)?;
+        self.has_old_mark = !old.is_empty();
+        offsets.extend(old);
+        let is_replaced = !offsets.is_empty() && offsets.keys().all(|it| it.0 != self.job.topic_id);
+        match is_replaced && !self.job.refills {
+            true => Err(SinkError::topic_replaced(&self.job)),
+            false => Ok(offsets),
         }
     }
 }
@@ -133,6 +138,13 @@ pub(super) fn has_positions(table: &Table) -> bool {
     names.any(|name| name.starts_with(JOB_PREFIX) || name.starts_with(CONNECTOR_PREFIX))
 }
 
+/// The number of sinks that have stored positions in the table.
+pub(super) fn sinks(table: &Table) -> usize {
+    let properties = table.metadata().properties().iter();
+    let names = properties.filter_map(|(name, value)| Some(sink_of(name, value)?.0));
+    names.collect::<BTreeSet<_>>().len()
+}
+
 /// Names a property in an error.
 pub(super) fn place(table: &Table, property: &str) -> String {
     format!("table {}, property {property}", table.identifier())
@@ -141,27 +153,43 @@ pub(super) fn place(table: &Table, property: &str) -> String {
 /// True if a job with another name has copied the same topic to the table.
 pub(super) fn has_other_copy(table: &Table, job: &TableCopyJob) -> bool {
     let mut properties = table.metadata().properties().iter();
-    properties.any(|(name, mark)| {
-        name.strip_prefix(JOB_PREFIX)
-            .is_some_and(|name| name != job.name)
-            && parse(mark).is_some_and(|(topic_id, _)| topic_id == job.topic_id)
+    properties.any(|(name, value)| {
+        sink_of(name, value)
+            .is_some_and(|(sink, topic_id)| sink != job.name && topic_id == job.topic_id)
     })
 }
 
-fn read(table: &Table, job: &TableCopyJob) -> Result<BTreeMap<i32, i64>, SinkError> {
-    check_version(table)?;
+/// The sink or connector whose positions a property has, and the id of their topic.
+fn sink_of<'a>(name: &'a str, value: &'a str) -> Option<(&'a str, &'a str)> {
+    if let Some(sink) = name.strip_prefix(JOB_PREFIX) {
+        return Some((sink, parse(value)?.0));
+    }
+    let mut parts = name.strip_prefix(CONNECTOR_PREFIX)?.rsplitn(4, '.').skip(2);
+    let (topic_id, owner) = (parts.next()?, parts.next()?);
+    Some((owner.strip_prefix(SQL_SINK).unwrap_or(owner), topic_id))
+}
+
+/// The positions that release 0.5 or an earlier one has stored.
+fn old_offsets(table: &Table, job: &TableCopyJob) -> Result<Offsets, SinkError> {
     let property = property(job);
     let Some(mark) = table.metadata().properties().get(&property) else {
-        return Ok(BTreeMap::new());
+        return Ok(Offsets::new());
     };
     match parse(mark) {
-        Some((topic_id, positions)) if topic_id == job.topic_id => Ok(positions),
-        Some((topic_id, _)) if is_topic_id(topic_id) => Err(SinkError::topic_replaced(job)),
+        Some((topic_id, positions)) if is_topic_id(topic_id) => Ok(positions
+            .into_iter()
+            .map(|(index, next)| ((topic_id.to_owned(), index), next))
+            .collect()),
         _ => Err(SinkError::unreadable(
             &place(table, &property),
             "expected a topic id, then one PARTITION:OFFSET for each partition",
         )),
     }
+}
+
+/// Without its table, so that the positions stay valid if that is renamed.
+fn owner(job: &TableCopyJob) -> String {
+    format!("{SQL_SINK}{}", job.name)
 }
 
 fn property(job: &TableCopyJob) -> String {

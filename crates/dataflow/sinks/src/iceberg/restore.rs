@@ -14,7 +14,7 @@ use super::backup::{self, Backup, COMMITS, NAMESPACES, Row, TABLES};
 use super::catalog::{SqliteCatalog, WARNING, unless_lasting};
 use super::document::Document;
 use super::snapshot::{is_ours, latest_ms};
-use super::{Update, mark, names, targets};
+use super::{Update, names, targets};
 use crate::{Objects, SinkError};
 
 const LOCATION: &str = "metadata_location";
@@ -24,7 +24,7 @@ const DROP: &str = "DELETE FROM iceberg_tables WHERE catalog_name = ?1 AND table
 const UNPROVEN: &str = "the catalog was rebuilt from its backup, which lacked this table's last commits; their files don't show if they succeeded, so rows may be missing or there twice";
 const FORKED: &str = "the catalog was rebuilt from its backup, and the commits that another program had made in the stale catalog were undone";
 
-/// The caller holds the catalog's lock, and has created the table of the connectors' positions.
+/// The caller holds the catalog's lock, and has created the table of positions.
 pub(super) async fn restore(catalog: &SqliteCatalog, backup: &Backup) -> Result<(), SinkError> {
     restore_positions(&catalog.database().connection, backup)?;
     let present = backup::rows(&catalog.database().connection, TABLES)?;
@@ -50,10 +50,7 @@ pub(super) async fn restore(catalog: &SqliteCatalog, backup: &Backup) -> Result<
 }
 
 fn restore_positions(database: &Connection, backup: &Backup) -> rusqlite::Result<()> {
-    for create in [mark::JOBS, targets::CREATE] {
-        database.execute_batch(create)?;
-    }
-    raise(database, backup, mark::EPOCHS, ["job", "epoch"])?;
+    database.execute_batch(targets::CREATE)?;
     // The backup of another warehouse may have brought newer positions.
     let ahead = raise(database, backup, COMMITS, ["writer", "count"])?;
     let rows = |table| {

@@ -1,6 +1,6 @@
 //! Writes the manifests of a new snapshot. The iceberg crate's transactions can only append data files.
 //!
-//! Invariant: only a `replace` snapshot drops or rewrites a manifest of its parent. So a commit of rows reads no manifest, and expiry can skip most
+//! Invariant: only a `replace` snapshot, or one that removes data files, drops or rewrites a manifest of its parent. So a commit of rows reads no manifest, and expiry can skip most
 //! snapshots.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -289,7 +289,12 @@ pub(super) fn is_ours(snapshot: &Snapshot) -> bool {
 
 /// True if a snapshot is known to have all manifests of its parent.
 pub(super) fn only_adds(snapshot: &Snapshot) -> bool {
-    is_ours(snapshot) && snapshot.summary().operation != Operation::Replace
+    let summary = snapshot.summary();
+    is_ours(snapshot)
+        && summary.operation != Operation::Replace
+        && !summary
+            .additional_properties
+            .contains_key("deleted-data-files")
 }
 
 /// A snapshot and its ancestors, newest first.

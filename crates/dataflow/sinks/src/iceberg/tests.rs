@@ -336,7 +336,8 @@ async fn our_own_tables_get_the_properties_that_keep_them_tidy() {
     assert!(is_tidy(&dir));
     // The first is a table of release 6ac3f61d.
     for (versions, expected) in [("100", true), ("50", false)] {
-        let (dir, mut sink) = table_with(json!({VERSIONS: versions})).await;
+        let (dir, mut sink) =
+            table_with(json!({VERSIONS: versions, "mainstem.job.lake": "a 0:0"})).await;
         append(&mut sink, 0..2).await;
         assert_eq!(is_tidy(&dir), expected, "{versions}");
     }

@@ -5,10 +5,12 @@
 mod follower;
 mod index;
 mod key;
+mod repair;
 mod unchanged;
 
 use std::collections::{BTreeMap, HashMap};
 
+use arrow_array::RecordBatch;
 use iceberg::TableIdent;
 use iceberg::spec::{DataFile, FormatVersion, NestedFieldRef};
 use iceberg::table::Table;
@@ -21,6 +23,7 @@ use follower::Follower;
 use futures::future::BoxFuture;
 pub use key::RowKey;
 pub(super) use key::identified;
+pub use repair::{LakeRepair, PrintedRows};
 pub use unchanged::Unchanged;
 
 /// The key indexes of one task's tables.
@@ -184,6 +187,16 @@ impl UpsertTable {
             .fields();
         let index = |id: &NestedFieldRef| fields.iter().position(|field| field.id == id.id);
         self.ids.iter().filter_map(index).collect()
+    }
+
+    /// The keys of rows that have at least the id columns.
+    pub(crate) fn keys_of(&self, rows: &RecordBatch) -> Result<Vec<RowKey>, SinkError> {
+        let (schema, mut ids) = (self.target.schema()?, Vec::new());
+        for field in self.columns().into_iter().map(|at| schema.field(at)) {
+            let values = rows.column(rows.schema_ref().index_of(field.name())?);
+            ids.push((field.name(), arrow_cast::cast(values, field.data_type())?));
+        }
+        Ok(RowKey::of(&RecordBatch::try_from_iter(ids)?))
     }
 
     fn table(&self) -> &Table {

@@ -47,6 +47,34 @@ pub(super) fn widened(table: &Table, wanted: &arrow_schema::Schema) -> Result<Op
     schema.with_fields(fields).build().map(Some)
 }
 
+/// The table's schema for rows that replace all of its own. A column whose type can't be promoted gives way to a new one of the same name.
+pub(super) fn reshaped(table: &Table, wanted: &arrow_schema::Schema) -> Result<Schema> {
+    let (found, ours) = (
+        table.metadata().current_schema(),
+        arrow_schema_to_schema_auto_assign_ids(wanted)?,
+    );
+    let mut kept = Vec::new();
+    for theirs in found.as_struct().fields() {
+        if let Some(new) = ours.as_struct().field_by_name(&theirs.name) {
+            let [old, new] = [theirs, new].map(|it| type_to_arrow_type(&it.field_type));
+            let (old, new) = (old?, new?);
+            if old != new && !is_promotion(&old, &new) {
+                continue;
+            }
+        }
+        let was_id = found.identifier_field_ids().any(|it| it == theirs.id);
+        kept.push(Arc::new(NestedField {
+            required: theirs.required && !was_id,
+            ..(**theirs).clone()
+        }));
+    }
+    let mut widener = Widener {
+        last_id: table.metadata().last_column_id(),
+    };
+    let fields = widener.fields(&StructType::new(kept), ours.as_struct(), &|_| true)?;
+    Schema::builder().with_fields(fields).build()
+}
+
 impl AppendTarget {
     /// True if it needs no widening for these columns.
     pub fn holds(&self, wanted: &arrow_schema::Schema) -> Result<bool> {

@@ -5,7 +5,7 @@ mod scenarios;
 use anyhow::{Result, bail, ensure};
 use mainstem_sinks::{Database, RowLayout, SinkError, TableAt, TableCopyJob, TopicTable};
 use rusqlite::types::ValueRef;
-use scenarios::{Rows, Target, at, changes, job, orders, partitions};
+use scenarios::{Rows, Target, at, at_of, changes, job, orders, partitions, partitions_of};
 
 struct Sqlite(tempfile::TempDir);
 
@@ -81,10 +81,16 @@ scenarios!(
 async fn a_refill_keeps_the_rows_of_another_sink() -> Result<()> {
     let target = Sqlite(tempfile::tempdir()?);
     for (id, name) in [(1, "eu"), (2, "us")] {
-        let topic = name.to_owned();
-        let mut sink = target.open("t", TableCopyJob { topic, ..job(name) }, orders(&[0]))?;
-        sink.claim(&partitions()).await?;
-        sink.commit(&changes(&[(id, Some(name))]), &at(1)).await?;
+        let (topic, topic_id) = (name.to_owned(), name.to_owned());
+        let own = TableCopyJob {
+            topic,
+            topic_id,
+            ..job(name)
+        };
+        let mut sink = target.open("t", own.clone(), orders(&[0]))?;
+        sink.claim(&partitions_of(&own)).await?;
+        sink.commit(&changes(&[(id, Some(name))]), &at_of(&own, 1))
+            .await?;
     }
     let refill = TableCopyJob {
         topic: "eu".to_owned(),
@@ -93,8 +99,8 @@ async fn a_refill_keeps_the_rows_of_another_sink() -> Result<()> {
         ..job("eu")
     };
     let claimed = target
-        .open("t", refill, orders(&[0]))?
-        .claim(&partitions())
+        .open("t", refill.clone(), orders(&[0]))?
+        .claim(&partitions_of(&refill))
         .await;
     let error = claimed.expect_err("shared").to_string();
     ensure!(error.contains("because sink us has copied"), "{error}");
@@ -115,7 +121,7 @@ async fn a_refill_keeps_the_rows_if_the_table_refuses_every_new_one() -> Result<
         refills: true,
         ..job("t")
     };
-    let mut sink = target.open("t", refill, orders(&[0]))?;
+    let mut sink = target.open("t", refill.clone(), orders(&[0]))?;
     for (rows, is_emptied, fails) in [
         (&[(1, Some("bad")), (2, Some("good"))][..], false, false),
         (&[(1, Some("bad")), (2, Some("bad"))], false, true),
@@ -125,8 +131,11 @@ async fn a_refill_keeps_the_rows_if_the_table_refuses_every_new_one() -> Result<
         if is_emptied {
             target.query("DELETE FROM t").await?;
         }
-        sink.claim(&partitions()).await?;
-        let error = sink.commit(&changes(rows), &at(2)).await.expect_err("bad");
+        sink.claim(&partitions_of(&refill)).await?;
+        let error = sink
+            .commit(&changes(rows), &at_of(&refill, 2))
+            .await
+            .expect_err("bad");
         ensure!(
             error.to_string().contains("wasn't emptied") == fails,
             "{error}"
@@ -219,17 +228,44 @@ const UNREADABLE: [(&str, &str); 4] = [
     ),
 ];
 
+/// The sink `copy` of release 0.5 has written one row to an empty table.
+async fn of_release_5() -> Result<Sqlite> {
+    let target = Sqlite(tempfile::tempdir()?);
+    for statement in [
+        "CREATE TABLE mainstem_jobs (job TEXT PRIMARY KEY, topic TEXT NOT NULL, topic_id TEXT NOT NULL, epoch BIGINT NOT NULL)",
+        "CREATE TABLE mainstem_positions (job TEXT NOT NULL, partition INTEGER NOT NULL, next_offset BIGINT NOT NULL, PRIMARY KEY (job, partition))",
+        "INSERT INTO mainstem_jobs VALUES ('copy/copy', 't', 'a', 3)",
+        "INSERT INTO mainstem_positions VALUES ('copy/copy', -1, 0), ('copy/copy', 0, 4)",
+        "CREATE TABLE copy (id INTEGER, status TEXT)",
+        "INSERT INTO copy VALUES (1, 'a')",
+    ] {
+        target.query(statement).await?;
+    }
+    Ok(target)
+}
+
 #[tokio::test]
-async fn positions_of_a_job_that_cannot_be_read_are_refused() -> Result<()> {
+async fn the_positions_of_release_5_move_with_the_first_claim() -> Result<()> {
+    let target = of_release_5().await?;
+    let mut sink = target.open("copy", job("copy"), orders(&[]))?;
+    ensure!(sink.claim(&partitions()).await? == at(4));
+    sink.commit(&changes(&[(2, Some("b"))]), &at(5)).await?;
+    ensure!(sink.claim(&partitions()).await? == at(5));
+    let old = "SELECT topic_id, epoch FROM mainstem_jobs";
+    scenarios::check(&target, old, &[("moved", Some("4"))]).await?;
+    let was_empty = "SELECT topic_id, epoch FROM mainstem_connector_positions WHERE partition = -1";
+    scenarios::check(&target, was_empty, &[("copy", Some("0"))]).await
+}
+
+#[tokio::test]
+async fn positions_of_release_5_that_cannot_be_read_are_refused() -> Result<()> {
     let in_positions = UNREADABLE.map(|case| ("mainstem_positions", case));
     for (table, (damage, expected)) in [("mainstem_jobs", UNREADABLE[0])]
         .into_iter()
         .chain(in_positions)
     {
-        let target = Sqlite(tempfile::tempdir()?);
+        let target = of_release_5().await?;
         let mut sink = target.open("copy", job("copy"), orders(&[]))?;
-        sink.claim(&partitions()).await?;
-        sink.commit(&changes(&[]), &at(4)).await?;
         target.query(&damage.replace('?', table)).await?;
         let before = target.query("SELECT * FROM mainstem_jobs").await?;
         let error = sink
@@ -269,9 +305,11 @@ async fn the_newer_positions_of_another_job_do_not_matter() -> Result<()> {
         .claim(&partitions())
         .await?;
     target
-        .query("ALTER TABLE mainstem_jobs ADD version INT")
+        .query("ALTER TABLE mainstem_connector_positions ADD version INT")
         .await?;
-    target.query("UPDATE mainstem_jobs SET version = 2").await?;
+    target
+        .query("UPDATE mainstem_connector_positions SET version = 2")
+        .await?;
     target
         .open("old", job("old"), orders(&[]))?
         .claim(&partitions())

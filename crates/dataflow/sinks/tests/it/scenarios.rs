@@ -71,12 +71,16 @@ fn batch(layout: &RowLayout, columns: Vec<ArrayRef>) -> RecordBatch {
     RecordBatch::try_new(layout.schema.clone(), columns).expect("the columns of the layout")
 }
 
-/// Those of the topic.
+/// Those of the topic of [`job`].
 pub fn partitions() -> [Arc<Partition>; 2] {
+    partitions_of(&job(""))
+}
+
+pub fn partitions_of(job: &TableCopyJob) -> [Arc<Partition>; 2] {
     [0, 1].map(|index| {
         Arc::new(Partition {
-            topic: "t".into(),
-            topic_id: "a".into(),
+            topic: job.topic.as_str().into(),
+            topic_id: job.topic_id.as_str().into(),
             index,
         })
     })
@@ -89,7 +93,12 @@ fn positions(offsets: &[i64]) -> Vec<Position> {
 }
 
 pub fn at(offset: i64) -> Vec<Position> {
-    positions(&[offset])
+    at_of(&job(""), offset)
+}
+
+pub fn at_of(job: &TableCopyJob, next: i64) -> Vec<Position> {
+    let [partition, _] = partitions_of(job);
+    vec![Position { partition, next }]
 }
 
 /// Compares the first two columns.
@@ -169,8 +178,10 @@ pub async fn a_sink_with_another_name_does_not_repeat_rows<T: Target>(target: &T
         "Twice"
     };
     let mut second = target.open(other_spelling, job("second"), orders(&[]))?;
+    let others = partitions_of(&elsewhere);
     let mut elsewhere = target.open("twice", elsewhere, orders(&[]))?;
-    for sink in [&mut first, &mut second, &mut elsewhere] {
+    elsewhere.claim(&others).await?;
+    for sink in [&mut first, &mut second] {
         sink.claim(&partitions()).await?;
     }
     first.commit(&changes(&[(1, Some("a"))]), &at(1)).await?;
@@ -195,8 +206,8 @@ pub async fn rows_of_an_earlier_topic_do_not_stay_unnoticed(target: &impl Target
             topic_id: topic_id.to_owned(),
             ..job(topic_id)
         };
-        let mut new = target.open("stale", job, orders(&[0]))?;
-        new.claim(&partitions()).await?;
+        let mut new = target.open("stale", job.clone(), orders(&[0]))?;
+        new.claim(&partitions_of(&job)).await?;
         let checked = new.check_first_copy().await;
         ensure!(checked.is_ok() == is_allowed, "{topic_id}: {checked:?}");
     }
@@ -275,7 +286,7 @@ pub async fn a_recreated_topic_is_detected(target: &impl Target) -> Result<()> {
         ..job("replaced")
     };
     let mut next = target.open("replaced", other.clone(), orders(&[0]))?;
-    let claimed = next.claim(&partitions()).await;
+    let claimed = next.claim(&partitions_of(&other)).await;
     ensure!(
         matches!(claimed, Err(SinkError::TopicReplaced { .. })),
         "{claimed:?}"
@@ -283,28 +294,33 @@ pub async fn a_recreated_topic_is_detected(target: &impl Target) -> Result<()> {
     // The refused claim hasn't stopped the first worker.
     sink.commit(&changes(&[(1, Some("a"))]), &at(1)).await?;
     target.query("DROP TABLE replaced").await?;
-    ensure!(next.claim(&partitions()).await?.is_empty());
-    next.commit(&changes(&[(1, Some("b"))]), &at(1)).await?;
-    ensure!(next.claim(&partitions()).await? == at(1));
+    ensure!(next.claim(&partitions_of(&other)).await?.is_empty());
+    next.commit(&changes(&[(1, Some("b"))]), &at_of(&other, 1))
+        .await?;
+    ensure!(next.claim(&partitions_of(&other)).await? == at_of(&other, 1));
     // A refill fences the old worker, and leaves the old rows until its first commit.
-    let third = TableCopyJob {
+    let last = TableCopyJob {
         topic_id: "c".to_owned(),
         refills: true,
-        ..other
+        ..other.clone()
     };
-    let mut third = target.open("replaced", third, orders(&[0]))?;
-    ensure!(third.claim(&partitions()).await?.is_empty());
+    let mut third = target.open("replaced", last.clone(), orders(&[0]))?;
+    ensure!(third.claim(&partitions_of(&last)).await?.is_empty());
     ensure!(
-        next.commit(&changes(&[(3, Some("b"))]), &at(2))
+        next.commit(&changes(&[(3, Some("b"))]), &at_of(&other, 2))
             .await
             .is_err()
     );
     let ids = "SELECT id, NULL FROM replaced ORDER BY id";
     check(target, ids, &[("1", None)]).await?;
-    ensure!(third.claim(&partitions()).await?.is_empty());
-    third.commit(&changes(&[(2, Some("c"))]), &at(1)).await?;
-    third.commit(&changes(&[(4, Some("c"))]), &at(2)).await?;
-    ensure!(third.claim(&partitions()).await? == at(2));
+    ensure!(third.claim(&partitions_of(&last)).await?.is_empty());
+    third
+        .commit(&changes(&[(2, Some("c"))]), &at_of(&last, 1))
+        .await?;
+    third
+        .commit(&changes(&[(4, Some("c"))]), &at_of(&last, 2))
+        .await?;
+    ensure!(third.claim(&partitions_of(&last)).await? == at_of(&last, 2));
     check(target, ids, &[("2", None), ("4", None)]).await
 }
 

@@ -1,9 +1,9 @@
 //! One start of a sink that writes through a connector.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
-use mainstem_client::Record;
+use mainstem_client::{Record, SharedConnections};
 use mainstem_jobs::{
     InputPosition, JobError, LogTopic, Outlet, PartitionOffsets, Refused, StoredWithRows,
 };
@@ -15,10 +15,12 @@ use mainstem_security::redact::Secrets;
 use mainstem_views::decode::RowDecoder;
 use mainstem_views::registry::job_error;
 
+use super::SinkJob;
+use super::earlier::Difference;
 use super::plan::{Plan, System, renamed};
 use super::records::Records;
 use super::versions::SinkVersions;
-use crate::limits::SINK_CAUSE_CHARS;
+use crate::limits::{SINK_CAUSE_CHARS, SINK_ROWS_MAX};
 
 /// What stays the same between the starts.
 pub(super) struct Connection<'a> {
@@ -31,6 +33,8 @@ pub(super) struct Connection<'a> {
     pub(super) keeps_rows: bool,
     pub(super) registry: &'a Registry,
     pub(super) files: &'a Files,
+    /// For its request. `None` in tests.
+    pub(super) sink: Option<(&'a SinkJob, &'a SharedConnections)>,
 }
 
 pub(super) struct Connected<'a> {
@@ -40,6 +44,14 @@ pub(super) struct Connected<'a> {
     secrets: Secrets,
     /// `None` before the claim.
     outlet: Option<Outlet>,
+    /// True if the target may have rows of an earlier topic.
+    has_earlier: bool,
+    /// True until the commit that removes them from a table.
+    is_refilling: bool,
+    /// See [`Difference::unchanged`].
+    unchanged: HashSet<(i32, i64)>,
+    /// The records of those that were left out since the last commit.
+    skipped: usize,
 }
 
 impl<'a> Connected<'a> {
@@ -54,6 +66,10 @@ impl<'a> Connected<'a> {
             versions,
             secrets: Secrets::default(),
             outlet: None,
+            has_earlier: false,
+            is_refilling: false,
+            unchanged: HashSet::new(),
+            skipped: 0,
         }
     }
 
@@ -69,8 +85,56 @@ impl<'a> Connected<'a> {
             files: files.clone(),
             ..Context::single(&self.to.id, plan.resolve(files, &mut self.secrets)?)
         };
+        self.has_earlier = (self.to.sink)
+            .is_some_and(|(job, _)| topics.values().any(|it| job.has_earlier(&it.id)));
         let outlet = Outlet::new(start(context).await?, true);
         self.outlet.insert(outlet).claim(topics).await
+    }
+
+    /// Does what the sink's definition asks for.
+    async fn follow_request(&mut self, positions: &mut Vec<InputPosition>) -> Result<(), Error> {
+        let (Some((job, connections)), Some(outlet)) = (self.to.sink, &mut self.outlet) else {
+            return Ok(());
+        };
+        let has_begun = positions.iter().any(|it| it.next > 0);
+        if job.is_repair_due() && has_begun && !self.has_earlier {
+            let is_emptied =
+                job.has_table() && outlet.existing_rows(&self.to.plan.table).await?.is_none();
+            positions.retain(|_| !is_emptied && !job.is_idempotent());
+        }
+        if !self.has_earlier {
+            return Ok(());
+        }
+        let mut difference =
+            Difference::read((connections, self.to.registry, self.to.files), job).await?;
+        self.unchanged = std::mem::take(&mut difference.unchanged);
+        if job.replaces_all() {
+            let end = |partition: std::sync::Arc<plugin::Partition>| {
+                let next = *difference.ends.get(&partition.index)?;
+                Some(plugin::Position { partition, next })
+            };
+            let replacement = plugin::RowReplacement {
+                shape: self.to.records.shape(),
+                own_rows: job.own_rows(&difference),
+                topic_id: job
+                    .request
+                    .refills_from
+                    .as_deref()
+                    .unwrap_or_default()
+                    .into(),
+                ends: outlet.partitions().into_iter().filter_map(end).collect(),
+                has_begun,
+            };
+            outlet.replace_rows(replacement).await?;
+        } else if !has_begun {
+            remove_stale(outlet, (job, self.to.plan), &difference).await?;
+        }
+        // A table gets the removal with its first rows, if there are any.
+        self.is_refilling = !has_begun && job.has_table() && !difference.ends.is_empty();
+        match has_begun || self.is_refilling {
+            true => Ok(()),
+            false => outlet.commit_start().await,
+        }
     }
 
     fn put(&mut self, record: &Record, row: plugin::Record) -> Result<(), plugin::BadRecord> {
@@ -96,6 +160,29 @@ impl<'a> Connected<'a> {
             Error::Fenced => Error::Fenced,
         }
     }
+}
+
+/// Sends a deletion for each stale row, in the columns of its own version.
+async fn remove_stale(
+    outlet: &mut Outlet,
+    (job, plan): (&SinkJob, &Plan),
+    difference: &Difference,
+) -> Result<(), Error> {
+    let mut count = 0;
+    for (at, stale) in difference.stale.iter().enumerate() {
+        let records = job.deletions(plan, at);
+        for (changes, row) in stale
+            .iter()
+            .flat_map(|it| (0..it.rows.num_rows()).map(move |row| (it, row)))
+        {
+            outlet.put_removal(count, records.record(changes, row).map_err(Error::fatal)?)?;
+            count += 1;
+            if !job.has_table() && (outlet.is_congested() || count % SINK_ROWS_MAX as i64 == 0) {
+                outlet.commit_start().await?;
+            }
+        }
+    }
+    Ok(())
 }
 
 const CLAIMED: &str = "a job claims its sink first";
@@ -127,7 +214,7 @@ impl mainstem_jobs::JobSink for Connected<'_> {
     async fn check_empty(&mut self) -> Result<(), Error> {
         const KEEP: &str = "WITH (existing.rows = 'keep')";
         let plan = self.to.plan;
-        if self.to.keeps_rows {
+        if self.to.keeps_rows || self.has_earlier {
             return Ok(());
         }
         let harm = match plan.is_history {
@@ -146,6 +233,11 @@ impl mainstem_jobs::JobSink for Connected<'_> {
             Err(error) => error,
         };
         Err(self.without_secrets(error))
+    }
+
+    async fn begin(&mut self, positions: &mut Vec<InputPosition>) -> Result<(), Error> {
+        let followed = Box::pin(self.follow_request(positions)).await;
+        followed.map_err(|error| self.without_secrets(error))
     }
 
     async fn resume(
@@ -167,6 +259,10 @@ impl mainstem_jobs::JobSink for Connected<'_> {
     fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, plugin::BadRecord)>, Error> {
         let (mut rows, mut rejected) = (Vec::new(), Vec::new());
         for (at, record) in records.iter().enumerate() {
+            if self.unchanged.remove(&(record.partition, record.offset)) {
+                self.skipped += 1;
+                continue;
+            }
             match self.decoder.push(record) {
                 Ok(()) => rows.resize(self.decoder.rows(), (at, record)),
                 Err(cause) => rejected.push((at, cause.into())),
@@ -195,6 +291,10 @@ impl mainstem_jobs::JobSink for Connected<'_> {
         since >= self.to.interval || self.outlet.as_ref().is_some_and(Outlet::is_full)
     }
 
+    fn awaits_end(&self) -> bool {
+        self.is_refilling && !self.outlet.as_ref().is_some_and(Outlet::is_full)
+    }
+
     fn is_congested(&self) -> bool {
         self.outlet.as_ref().is_some_and(Outlet::is_congested)
     }
@@ -212,6 +312,7 @@ impl mainstem_jobs::JobSink for Connected<'_> {
     async fn commit(&mut self, positions: &[InputPosition]) -> Result<Vec<Refused>, Error> {
         let refused = self.outlet.as_mut().expect(CLAIMED).commit(positions).await;
         let mut refused = refused.map_err(|error| self.without_secrets(error))?;
+        self.is_refilling &= !refused.is_empty();
         // The target may refuse both rows of a changed key.
         refused.sort_by_key(|(record, _)| (record.partition, record.offset));
         refused.dedup_by_key(|(record, _)| (record.partition, record.offset));
@@ -224,7 +325,7 @@ impl mainstem_jobs::JobSink for Connected<'_> {
     }
 
     fn take_dropped(&mut self) -> usize {
-        self.outlet.as_mut().map_or(0, Outlet::take_dropped)
+        std::mem::take(&mut self.skipped) + self.outlet.as_mut().map_or(0, Outlet::take_dropped)
     }
 
     fn warning(&self) -> Option<String> {

@@ -1,6 +1,6 @@
 //! One start of a sink to a database or a lake on disk. Its rows stay in Arrow until the writer gets them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use datafusion::arrow::array::{AsArray, BooleanArray};
@@ -16,6 +16,7 @@ use mainstem_views::decode::RowDecoder;
 use mainstem_views::limits::BATCH_BYTES;
 use mainstem_views::registry::job_error;
 
+use super::earlier::Difference;
 use super::versions::SinkVersions;
 use super::{SinkJob, last_records, warning};
 use crate::limits::{REFILL_BYTES_MAX, REFILL_ROWS_MAX, SINK_ROWS_MAX};
@@ -36,6 +37,10 @@ pub(super) struct Direct<'a> {
     /// `None` before the claim.
     target: Option<TopicTable>,
     partitions: Partitions,
+    /// See [`Difference::unchanged`].
+    unchanged: HashSet<(i32, i64)>,
+    /// The records of those that were left out since the last commit.
+    skipped: usize,
 }
 
 impl<'a> Direct<'a> {
@@ -56,6 +61,8 @@ impl<'a> Direct<'a> {
             is_truncated: false,
             target: None,
             partitions: Partitions::default(),
+            unchanged: HashSet::new(),
+            skipped: 0,
         }
     }
 
@@ -148,13 +155,33 @@ impl mainstem_jobs::JobSink for Direct<'_> {
             return Ok(Vec::new());
         };
         self.partitions = Partitions::of(topics);
-        let table = self.job.open(topic.id.to_string(), self.files)?;
-        let target = self.target.insert(table);
+        let (at, job) = (
+            self.job.table_at(self.files)?,
+            self.job.copy_job(topic.id.to_string()),
+        );
+        let target = self
+            .target
+            .insert(TopicTable::new(at, job, self.job.layout()));
+        let mut is_empty = topic.partitions.values().all(|it| it.start == it.end);
+        if self.job.has_earlier(&topic.id) {
+            let read =
+                Difference::read((self.connections, self.registry, self.files), self.job).await;
+            let mut difference = read.map_err(|error| SinkError::Input {
+                is_retriable: matches!(error, mainstem_plugin::Error::Retry(_)),
+                cause: error.to_string(),
+            })?;
+            target.set_refill(self.job.refill(&mut difference)?);
+            (is_empty, self.unchanged) = (difference.ends.is_empty(), difference.unchanged);
+        }
         let stored = target.claim(&self.partitions.list()).await?;
         self.decoder.is_ordered = self.job.applies_truncates()
             && topic.partitions.len() == 1
             && target.may_truncate().await?;
-        let stored = self.partitions.to_job(&stored);
+        let mut stored = self.partitions.to_job(&stored);
+        if target.is_emptied() && self.job.is_repair_due() {
+            target.accept_emptiness();
+            stored.clear();
+        }
         if target.may_be_emptied_by_input()
             && self.ends_with_row(topic, &stored).await == Some(false)
         {
@@ -163,7 +190,7 @@ impl mainstem_jobs::JobSink for Direct<'_> {
                 .for_each(TopicTable::accept_emptiness);
         }
         // No record would bring a commit.
-        if self.is_refilling() && topic.partitions.values().all(|it| it.start == it.end) {
+        if self.is_refilling() && is_empty {
             self.commit(&[]).await?;
         }
         Ok(stored)
@@ -197,6 +224,10 @@ impl mainstem_jobs::JobSink for Direct<'_> {
     fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, BadRecord)>, SinkError> {
         let mut rejected = Vec::new();
         for (at, record) in records.iter().enumerate() {
+            if self.unchanged.remove(&(record.partition, record.offset)) {
+                self.skipped += 1;
+                continue;
+            }
             if self.decoder.empties_table(&record.borrowed()) {
                 self.decoder.finish()?;
                 self.records.clear();
@@ -238,6 +269,10 @@ impl mainstem_jobs::JobSink for Direct<'_> {
 
     async fn write_part(&mut self) -> Result<Vec<Refused>, SinkError> {
         self.store(None).await
+    }
+
+    fn take_dropped(&mut self) -> usize {
+        std::mem::take(&mut self.skipped)
     }
 
     fn warning(&self) -> Option<String> {

@@ -5,19 +5,19 @@ use std::sync::Arc;
 use mainstem_client::Record;
 use mainstem_jobs::reconcile::{Flow, ReconcileEnds};
 use mainstem_plugin::{
-    Context, Copied, Error, FarEnd, Files, Keys, NO_REPAIR, Origin, Partition, Pending,
-    RowFingerprint, RowFingerprints, SavedRows, TargetWriter, Unchecked, UndoCounts,
+    Context, Copied, Error, FarEnd, Files, Keys, Origin, Partition, Pending, RowFingerprint,
+    RowFingerprints, SavedRows, TargetWriter, Unchecked, UndoCounts,
 };
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_security::redact::Secrets;
-use mainstem_sinks::TopicAudit;
+use mainstem_sinks::{SinkError, TopicAudit};
 use mainstem_views::decode::RowDecoder;
 
 use super::plan::Plan;
 use super::records::Records;
 use super::{SinkJob, Target};
-use crate::view_ends::Decoding;
+use crate::view_ends::{Decoded, Decoding};
 
 struct SinkEnds<'a> {
     job: &'a SinkJob,
@@ -42,11 +42,18 @@ impl SinkJob {
             Ok(Box::new(SinkEnds {
                 job: self,
                 decoding: Decoding { decoder, registry },
-                audit: TopicAudit::open(&at, &self.layout())
+                audit: TopicAudit::open(&at, self.copy_job(String::new()), &self.layout())
                     .await
-                    .map_err(Error::fatal)?,
+                    .map_err(classified)?,
             }) as _)
         })
+    }
+}
+
+fn classified(error: SinkError) -> Error {
+    match error.is_retriable() {
+        true => Error::retry(error),
+        false => Error::fatal(error),
     }
 }
 
@@ -63,7 +70,7 @@ impl ReconcileEnds for SinkEnds<'_> {
         Box::pin(async move {
             let (changes, decoded) = self.decoding.decode(records).await?;
             let changes = self.job.visible(changes).map_err(Error::fatal)?;
-            let mut prints = decoded.with(self.audit.expect(&changes).await.map_err(Error::fatal)?);
+            let mut prints = decoded.with(self.audit.expect(&changes).await.map_err(classified)?);
             for (at, print) in prints.iter_mut().filter(|it| it.1.is_err()) {
                 if self
                     .decoding
@@ -80,7 +87,7 @@ impl ReconcileEnds for SinkEnds<'_> {
     }
 
     fn scan(&mut self) -> Pending<'_, Option<Vec<RowFingerprint>>> {
-        Box::pin(async { self.audit.scan().await.map_err(Error::fatal) })
+        Box::pin(async { self.audit.scan().await.map_err(classified) })
     }
 
     fn unchecked(&self) -> Unchecked {
@@ -91,10 +98,10 @@ impl ReconcileEnds for SinkEnds<'_> {
         Box::pin(async move {
             let (changes, _) = self.decoding.decode(&history).await?;
             let changes = self.job.visible(changes).map_err(Error::fatal)?;
-            let saved = self.audit.rewrite(&changes, keys).await;
-            saved
-                .map_err(Error::fatal)?
-                .ok_or_else(|| Error::fatal(NO_REPAIR))
+            self.audit
+                .rewrite(&changes, keys)
+                .await
+                .map_err(Error::fatal)
         })
     }
 
@@ -103,16 +110,19 @@ impl ReconcileEnds for SinkEnds<'_> {
     }
 
     fn restore(&mut self, rows: SavedRows) -> Pending<'_, UndoCounts> {
-        Box::pin(async {
-            let undone = self.audit.restore(rows).await;
-            undone
-                .map_err(Error::fatal)?
-                .ok_or_else(|| Error::fatal(NO_REPAIR))
-        })
+        Box::pin(async { self.audit.restore(rows).await.map_err(Error::fatal) })
     }
 
     fn conclude(&mut self, commits: bool) -> Pending<'_, ()> {
-        Box::pin(async move { self.audit.conclude(commits).await.map_err(Error::fatal) })
+        Box::pin(async move {
+            self.audit
+                .conclude(commits)
+                .await
+                .map_err(|error| match error {
+                    SinkError::Conflict { .. } => Error::retry(error),
+                    _ => Error::fatal(error),
+                })
+        })
     }
 }
 
@@ -156,6 +166,30 @@ impl<'a> ConnectorEnds<'a> {
             has_records: false,
         }))
     }
+
+    async fn convert(
+        &mut self,
+        records: &[Record],
+    ) -> Result<(Vec<(Origin, mainstem_plugin::Record)>, Decoded), Error> {
+        let (changes, decoded) = self.decoding.decode(records).await?;
+        let (topic, mut rows) = (Arc::<str>::from(&*self.job.from.topic), Vec::new());
+        for (row, stored) in decoded.records.iter().map(|at| &records[*at]).enumerate() {
+            let partition = Arc::new(Partition {
+                topic: topic.clone(),
+                topic_id: topic.clone(),
+                index: stored.partition,
+            });
+            let origin = Origin {
+                partition,
+                offset: stored.offset,
+            };
+            rows.push((
+                origin,
+                self.records.record(&changes, row).map_err(Error::fatal)?,
+            ));
+        }
+        Ok((rows, decoded))
+    }
 }
 
 impl ReconcileEnds for ConnectorEnds<'_> {
@@ -169,23 +203,7 @@ impl ReconcileEnds for ConnectorEnds<'_> {
 
     fn read<'a>(&'a mut self, records: &'a [Record]) -> Pending<'a, RowFingerprints> {
         Box::pin(async move {
-            let (changes, decoded) = self.decoding.decode(records).await?;
-            let (topic, mut rows) = (Arc::<str>::from(&*self.job.from.topic), Vec::new());
-            for (row, stored) in decoded.records.iter().map(|at| &records[*at]).enumerate() {
-                let partition = Arc::new(Partition {
-                    topic: topic.clone(),
-                    topic_id: topic.clone(),
-                    index: stored.partition,
-                });
-                let origin = Origin {
-                    partition,
-                    offset: stored.offset,
-                };
-                rows.push((
-                    origin,
-                    self.records.record(&changes, row).map_err(Error::fatal)?,
-                ));
-            }
+            let (rows, decoded) = self.convert(records).await?;
             self.has_records |= !rows.is_empty();
             let prints = self.tables.expect(rows).await?.into_iter();
             let prints = prints.map(|(row, print)| (decoded.records[row], print));
@@ -204,8 +222,18 @@ impl ReconcileEnds for ConnectorEnds<'_> {
         }
     }
 
-    fn rewrite<'a>(&'a mut self, _: Vec<Record>, keys: &'a Keys) -> Pending<'a, SavedRows> {
-        // No connector of SQL can repair, and each says why.
-        self.tables.rewrite(Vec::new(), keys)
+    fn rewrite<'a>(&'a mut self, history: Vec<Record>, keys: &'a Keys) -> Pending<'a, SavedRows> {
+        Box::pin(async move {
+            let (rows, _) = self.convert(&history).await?;
+            self.tables.rewrite(rows, keys).await
+        })
+    }
+
+    fn restore(&mut self, rows: SavedRows) -> Pending<'_, UndoCounts> {
+        self.tables.restore(rows)
+    }
+
+    fn conclude(&mut self, commits: bool) -> Pending<'_, ()> {
+        self.tables.conclude(commits)
     }
 }

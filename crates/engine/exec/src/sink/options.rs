@@ -1,6 +1,7 @@
 //! Reads the options of `CREATE SINK`.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_rows::schema::TopicSchema;
@@ -9,6 +10,7 @@ use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Name, WithOptions};
 
 use super::plan::{Plan, System};
+use super::refill::{SinkRequest, keyed};
 use super::server::Server;
 use super::{SinkJob, Target, lake_form};
 use crate::limits::LAKE_INTERVAL_MS;
@@ -109,19 +111,14 @@ impl SinkJob {
     /// Reads the options. Paths are relative to `directory`.
     pub fn new(
         name: &Name,
-        mut from: TopicSchema,
+        from: TopicSchema,
         mut options: WithOptions,
         directory: &Path,
     ) -> Result<Self, SqlError> {
         let connector = Connector::take(&mut options)?;
         let lake_form = connector.lake_form(&mut options, &from)?;
         let is_history = connector.is_history() && lake_form.mode == LakeMode::Append;
-        // In a database, a window replaces the row that an earlier version of its view wrote.
-        if let Some(closed) = &from.closed
-            && !is_history
-        {
-            from.primary_key.clone_from(&closed.key);
-        }
+        let from = keyed(from, is_history);
         let has_table = !matches!(connector, Connector::Other(System::File));
         let table = has_table.then(|| options.take("table")).flatten();
         let table = table.map_or_else(|| name.text.clone(), |(table, _)| table);
@@ -175,7 +172,8 @@ impl SinkJob {
             keeps_rows: keeps_rows.unwrap_or(false),
             refills,
             has_zoned_times,
-            refills_from: None,
+            request: SinkRequest::default(),
+            is_settled: Arc::default(),
             narrower: Vec::new(),
             verifies_tls: true,
             upstream: Vec::new(),

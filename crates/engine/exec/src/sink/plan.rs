@@ -280,14 +280,18 @@ impl Plan {
             "clickhouse.url",
             &options.require("url", "http://host:8123/database")?,
         )?;
-        let mode = if from.is_table() { "upsert" } else { "insert" };
-        self.set(&[
-            ("insert.mode", mode),
-            ("pk.fields", ""),
-            ("bufferFlushTime", "0"),
-        ]);
+        self.fit_mode(from);
+        self.set(&[("pk.fields", ""), ("bufferFlushTime", "0")]);
         let switches = ["exactlyOnce", "auto.create", "auto.evolve"];
         Ok(switches.map(|name| (name, "true".to_owned())).into())
+    }
+
+    /// ClickHouse replaces rows that have a key, and inserts the others.
+    pub(super) fn fit_mode(&mut self, from: &TopicSchema) {
+        if self.system == System::ClickHouse {
+            let mode = if from.is_table() { "upsert" } else { "insert" };
+            self.set(&[("insert.mode", mode)]);
+        }
     }
 
     fn file(&mut self, options: &mut WithOptions, directory: &Path) -> Result<Defaults, SqlError> {

@@ -38,6 +38,8 @@ pub(super) struct Records {
     primary_key: Vec<usize>,
     key: Arc<Schema>,
     value: Arc<Schema>,
+    /// What it adds to `_offset` in a history.
+    first_offset: i64,
 }
 
 impl Records {
@@ -67,6 +69,39 @@ impl Records {
             primary_key,
             key: Schema::new(Kind::Struct(key)).into(),
             value: Schema::new(Kind::Struct(fields)).named("Row").into(),
+            first_offset: 0,
+        }
+    }
+
+    pub(super) fn with_offsets_from(self, first_offset: i64) -> Self {
+        Self {
+            first_offset,
+            ..self
+        }
+    }
+
+    /// Each row also gets a NULL for these columns.
+    pub(super) fn with_nulls<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> Self {
+        let null = |name| Field::new(name, Schema::new(Kind::String).optional());
+        let own = self.value.fields().iter().cloned();
+        let fields = own.chain(names.into_iter().map(null)).collect();
+        self.value = Schema::new(Kind::Struct(fields)).named("Row").into();
+        self
+    }
+
+    /// See [`mainstem_plugin::RowReplacement::shape`].
+    pub(super) fn shape(&self) -> Record {
+        let nulls = |of: &Arc<Schema>| {
+            Datum::new(
+                of.clone(),
+                Value::Struct(vec![Value::Null; of.fields().len()]),
+            )
+        };
+        Record {
+            topic: self.table.clone(),
+            key: nulls(&self.key),
+            value: nulls(&self.value),
+            ..Record::default()
         }
     }
 
@@ -86,7 +121,16 @@ impl Records {
             return Ok(record);
         }
         let deleted = self.is_history.then_some(Value::Boolean(is_deleted));
-        let cells = Value::Struct((0..self.columns.len()).map(cell).chain(deleted).collect());
+        let mut cells = Vec::from_iter((0..self.columns.len()).map(cell).chain(deleted));
+        cells.resize(self.value.fields().len(), Value::Null);
+        if self.first_offset > 0 {
+            for (cell, field) in cells.iter_mut().zip(self.value.fields()) {
+                if let (Value::Int(offset), "_offset") = (cell, &*field.name) {
+                    *offset += self.first_offset;
+                }
+            }
+        }
+        let cells = Value::Struct(cells);
         record.value = match self.form {
             Form::Columns | Form::Text => Datum::new(self.value.clone(), cells),
             Form::Line => {

@@ -148,6 +148,11 @@ fn alter(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         let column = create::added_columns(input)?;
         return Ok(Statement::AddColumn { name, column });
     }
+    if kind == ObjectKind::Sink && !if_exists && input.take("OWNER") {
+        input.expect("TO")?;
+        let user = input.name()?.text;
+        return Ok(Statement::ChangeOwner { name, user });
+    }
     if !input.parser.parse_keywords(&[Keyword::RENAME, Keyword::TO]) {
         return Err(other);
     }

@@ -75,15 +75,15 @@ pub(super) fn done(copy: &Str) -> NewRecord<'_> {
     }
 }
 
-/// Appends the rows of the load's topic to `copy`, which it creates with the first one. Returns their number.
+/// Appends the rows of the load's topic to `copy`, which it creates with the first one.
 pub(super) async fn save(
     load: &mut TopicLoad,
     copy: &str,
     retention: &[(&str, &str)],
-) -> Result<u64, ClientError> {
+) -> Result<Option<SavedCopy>, ClientError> {
     let (cluster, topic, name) = (load.cluster.clone(), load.topic.clone(), Str::from(copy));
     let Some(found) = cluster.find_topic(&topic).await? else {
-        return Ok(0);
+        return Ok(None);
     };
     let own = cluster
         .topic_configs(&[&topic])
@@ -139,7 +139,7 @@ pub(super) async fn save(
         };
         load.append(&[record]).await?;
     }
-    Ok(manifest.records)
+    Ok(Some(manifest).filter(|it| it.records > 0))
 }
 
 /// Appends the rows of a copy to the load's topic, as they were.
@@ -153,23 +153,28 @@ pub(super) async fn restore(
         TopicScan::begin(&load.cluster, from).await?,
     );
     while let Some(records) = scan.next().await? {
-        let own = records
-            .iter()
-            .filter_map(|it| Some((it, origin(it).filter(|it| it.0 == copy.at_ms)?)));
-        let own = Vec::from_iter(
-            own.map(|(record, origin)| (record, origin, Vec::from_iter(header_slices(record)))),
-        );
-        let restored = own
-            .iter()
-            .map(|(record, (_, partition, timestamp), headers)| NewRecord {
-                partition: Some(*partition),
-                timestamp: *timestamp,
-                headers: &headers[..headers.len() - 1],
-                ..NewRecord::new(&topic, record.key.as_deref(), record.value.as_deref())
-            });
+        let own = originals(records, copy);
+        let headers = Vec::from_iter(own.iter().map(|it| Vec::from_iter(header_slices(it))));
+        let restored = own.iter().zip(&headers).map(|(record, headers)| NewRecord {
+            partition: Some(record.partition),
+            timestamp: record.timestamp,
+            headers,
+            ..NewRecord::new(&topic, record.key.as_deref(), record.value.as_deref())
+        });
         load.append(&Vec::from_iter(restored)).await?;
     }
     Ok(())
+}
+
+/// Those of some saved records that belong to a copy, with the partitions, timestamps and headers that they had.
+pub fn originals(records: Vec<Record>, copy: &SavedCopy) -> Vec<Record> {
+    let original = |mut record: Record| {
+        (_, record.partition, record.timestamp) =
+            origin(&record).filter(|it| it.0 == copy.at_ms)?;
+        record.headers.pop();
+        Some(record)
+    };
+    records.into_iter().filter_map(original).collect()
 }
 
 fn header_slices(record: &Record) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {

@@ -4,8 +4,8 @@ use mainstem_access::own_names::TRASH_PREFIX;
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::compress::Codec;
 
-pub use super::saved::SavedCopy;
 use super::saved::{self, SavedCopies};
+pub use super::saved::{SavedCopy, originals};
 use super::{TopicLoad, TopicScan};
 use crate::error::RequestSubject;
 use crate::{ClientError, Cluster, NewTopic, ProducerOptions};
@@ -13,15 +13,15 @@ use crate::{ClientError, Cluster, NewTopic, ProducerOptions};
 /// A week, in segments of a day.
 const RETENTION: [(&str, &str); 2] = [("retention.ms", "604800000"), ("segment.ms", "86400000")];
 
-/// Copies the committed records of a topic to its trash. Returns their number.
-pub async fn save(cluster: &Cluster, topic: &str) -> Result<u64, ClientError> {
+/// Copies the committed records of a topic to its trash. `None` if it has none.
+pub async fn save(cluster: &Cluster, topic: &str) -> Result<Option<SavedCopy>, ClientError> {
     let options = ProducerOptions {
         codec: Codec::Lz4,
         ..ProducerOptions::default()
     };
     let mut load = TopicLoad::plain(cluster, topic, options);
-    let records = saved::save(&mut load, &format!("{TRASH_PREFIX}{topic}"), &RETENTION).await?;
-    load.commit().await.map(|()| records)
+    let copy = saved::save(&mut load, &format!("{TRASH_PREFIX}{topic}"), &RETENTION).await?;
+    load.commit().await.map(|()| copy)
 }
 
 /// The copies of a topic, oldest first.

@@ -16,6 +16,8 @@ pub const KEPT_PARTITION_BY: &str = "iceberg.tables.default-partition-by";
 pub(crate) const SQL_AT: &str = "mainstem.sql.at";
 /// With this option, a task only removes its offsets, and what it has created in the other system.
 pub const SQL_DISCARD: &str = "mainstem.sql.discard";
+/// During a `REBUILD`: the topic whose table the task repairs, or `*` for all.
+pub(crate) const SQL_REBUILD: &str = "mainstem.sql.rebuild";
 /// The connector that writes the topics of a sink.
 pub(crate) const SQL_SOURCE: &str = "mainstem.sql.source";
 pub(crate) const AUTO_REPAIR: &str = "drift.repair.enabled";

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use mainstem_client::OffsetSpec;
-use mainstem_jobs::recheck;
-use mainstem_jobs::reconcile::ReconcileRequest;
+use mainstem_jobs::recheck::{self, Rechecks};
+use mainstem_jobs::reconcile::{self, ReconcileRequest};
 use mainstem_jobs::worker::{Activity, Slot};
 use mainstem_jobs::{ClusterLog, DescriptorNeeds, Descriptors, JobStatus, RunningJob};
 use mainstem_problem::{Problem, ProblemKind, describe};
@@ -17,7 +17,7 @@ use crate::error::lines;
 use crate::metrics::TaskMetrics;
 use crate::ownership::{Audience, grants, rights_of};
 use crate::plan::check;
-use crate::plan::options::RECONCILE_INTERVAL;
+use crate::plan::options::{RECONCILE_INTERVAL, SQL_REBUILD};
 use crate::service::Service;
 use crate::task::reconcile::Comparison;
 use crate::task::{Notes, Task, TaskError, repairs};
@@ -104,19 +104,36 @@ fn schedule(task: &Task, comparison: Comparison) {
     if task.plan.may_drift() && task.id.index == 0 {
         repairs::schedule(task, comparison.clone());
     }
-    let millis: u64 = task.plan.common.number(RECONCILE_INTERVAL);
-    if millis > 0 && task.id.index == 0 {
-        let compare = move || {
-            let comparison = comparison.clone();
-            Box::pin(async move { comparison.run(None, &ReconcileRequest::default()).await }) as _
-        };
-        recheck::schedule(
-            &task.id.connector,
-            Some(Duration::from_millis(millis)),
-            &task.status,
-            Box::new(compare),
-        );
+    if task.id.index > 0 {
+        return;
     }
+    let rebuild = task.plan.common.get(SQL_REBUILD).map(|table| {
+        let comparison = Comparison {
+            only: Some(table.to_owned()).filter(|it| it != "*"),
+            ..comparison.clone()
+        };
+        recheck::with(comparison, async |own: Comparison| {
+            Some(reconcile::rebuild(async |request| own.run(None, request).await).await)
+        })
+    });
+    let compare = recheck::with(comparison, async |own: Comparison| {
+        Some(own.run(None, &ReconcileRequest::default()).await)
+    });
+    let millis: u64 = task.plan.common.number(RECONCILE_INTERVAL);
+    let scheduled = (millis > 0).then(|| (Duration::from_millis(millis), compare));
+    let has_inputs = matches!(
+        task.plan.connector.direction,
+        mainstem_plugin::Direction::Sink(_)
+    );
+    recheck::schedule(
+        &task.id.connector,
+        &task.status,
+        Rechecks {
+            rebuild,
+            has_inputs,
+            scheduled,
+        },
+    );
 }
 
 /// Returns false if the configuration has changed, or the user has asked for a restart.

@@ -19,6 +19,8 @@ pub(super) struct Observed {
     pub definitions: Vec<Defined>,
     /// Where the relative paths of each sink start.
     pub sink_directories: BTreeMap<String, PathBuf>,
+    /// The sinks whose targets still have rows from before a replacement.
+    pub following_sinks: Vec<String>,
     /// The same for the sinks that the plan creates.
     pub directory: PathBuf,
     /// The jobs that have a state topic or committed offsets.

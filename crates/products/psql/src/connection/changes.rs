@@ -76,6 +76,7 @@ fn tag_of(statement: &Statement, is_keyless: bool) -> (String, bool) {
         Statement::Drop { kind, .. } => (format!("DROP {kind}"), false),
         Statement::DropFunction { .. } => ("DROP FUNCTION".to_owned(), false),
         Statement::Rename { kind, .. } => (format!("ALTER {kind}"), false),
+        Statement::ChangeOwner { .. } => ("ALTER SINK".to_owned(), false),
         Statement::Cancel(_) => ("CANCEL".to_owned(), false),
         Statement::Control(mainstem_sql::Control::Skip, _) => ("RESTART".to_owned(), false),
         Statement::Control(control, _) => (format!("{control:?}").to_uppercase(), false),

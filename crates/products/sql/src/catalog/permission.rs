@@ -54,8 +54,10 @@ impl PermissionError {
             Self::Denied(_) => "ask an admin to grant it",
             Self::Reserved { .. } | Self::Internal { .. } => "choose another topic",
             Self::NoTopic { .. } => "use only letters, digits, '.', '_' and '-'",
-            Self::Sink
-            | Self::Database
+            Self::Sink => {
+                "ask an admin, who can create it and give it to you: ALTER SINK name OWNER TO user"
+            }
+            Self::Database
             | Self::Flink
             | Self::Service
             | Self::NotOwner { .. }
@@ -150,7 +152,8 @@ pub(crate) fn check_job(
     if rights.caller().is_none() {
         return Ok(());
     }
-    if job.kind() == ObjectKind::Sink {
+    let is_delegated = job.sink().is_some_and(|it| it.is_delegated) && owns(rights, job);
+    if job.kind() == ObjectKind::Sink && !is_delegated {
         require_admin(rights, PermissionError::Sink)?;
     }
     if job.is_on_flink() {

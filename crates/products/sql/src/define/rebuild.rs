@@ -1,11 +1,12 @@
 //! Plans `CREATE OR REPLACE`: the new definition, and everything that depends on the old one. Pure.
 
+mod sinks;
+
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_dialect::computed::parse;
 use mainstem_dialect::meaning::Edition;
-use mainstem_exec::sink::Destination;
 use mainstem_jobs::{dead_letter_topic, late_topic};
 use mainstem_rows::schema::{Column, ColumnType, Format, TopicSchema, identifier};
 use mainstem_syntax::error::SqlError;
@@ -14,7 +15,6 @@ use mainstem_views::pipeline::QueryInput;
 
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::define::{Draft, Query, check_dead_letters};
-use crate::jobs::stored_sink::stored_sink;
 use crate::jobs::subject::Subject;
 
 /// One definition, before and after.
@@ -23,13 +23,25 @@ pub(crate) struct Step {
     pub(crate) old: Definition,
     pub(crate) new: Definition,
     pub(crate) query: Option<Query>,
-    /// The table that a sink empties, in words.
-    pub(crate) emptied: Option<String>,
+    /// For a sink whose input gets a new topic.
+    pub(crate) refill: Option<SinkRefill>,
+    /// True for a view with a wider column that one of its sinks can't widen. Only a new topic lets that sink replace its table.
+    pub(crate) outgrows_sink: bool,
     /// The user whose rights the switch has.
     pub(crate) author: Option<String>,
     /// Flink's state has the offsets of its inputs. So a view on Flink that reads a rebuilt one can't keep its state, and neither can its readers.
     pub(crate) starts_anew: bool,
     pub(crate) state: StateUse,
+}
+
+/// What happens to the target of a sink.
+pub(crate) struct SinkRefill {
+    /// In words.
+    pub(crate) target: String,
+    /// If not, it gets the rows that differ.
+    pub(crate) replaces_all: bool,
+    /// The old topic, if the target has a row for each of its records, and can't tell them apart.
+    pub(crate) keyless_topic: Option<String>,
 }
 
 /// What a view that is rebuilt gains from its old state. See `Next::keeps_state`.
@@ -49,7 +61,7 @@ impl Step {
 
     /// True if its job forgets its state and reads everything again.
     pub(crate) fn starts_over(&self) -> bool {
-        self.query.is_some() || self.emptied.is_some()
+        self.query.is_some() || self.refill.is_some()
     }
 
     /// The topic of a view, unless the new view writes to another one.
@@ -64,6 +76,7 @@ impl Step {
         // Flink spells keys in its own way, so the deletion of an old key could remove a new row.
         let can_correct = !(self.old.is_on_flink() || self.new.is_on_flink() || self.starts_anew)
             && self.old.waits_for().is_none()
+            && !self.outgrows_sink
             && (old.is_table() && new.is_table())
             && (old.format == new.format && old.has_room_for(new))
             && old.columns.iter().all(|it| is_readable(it, new));
@@ -219,15 +232,13 @@ pub(crate) fn plan_in_order(
         };
         let mut rebuilt = steps.iter().filter(is_input);
         let starts_anew = query.is_some() && rebuilt.any(|it| new.is_on_flink() || it.starts_anew);
-        let emptied = match old.kind() {
-            ObjectKind::Sink => emptied(&mut new, (before, &after), &steps).map_err(blocked)?,
-            _ => None,
-        };
+        let refill = sinks::adapt(&mut new, (before, &after), &steps).map_err(blocked)?;
+        let outgrows_sink = readers == Readers::Rebuilt && sinks::is_outgrown(other, &new, before);
         if new.statement == old.statement {
             keep_connection(&mut new, old);
         }
         if old.kind() == ObjectKind::Sink && readers != Readers::Extended {
-            let late = late_columns(old, (before, &after), &steps);
+            let late = sinks::late_columns(old, (before, &after), &steps);
             if let Some(sink) = new.sink_mut() {
                 sink.late_columns.extend(late);
             }
@@ -238,7 +249,8 @@ pub(crate) fn plan_in_order(
             old: old.clone(),
             new,
             query,
-            emptied,
+            refill,
+            outgrows_sink,
             author: old.owner.clone(),
             starts_anew,
             state: StateUse::None,
@@ -398,92 +410,6 @@ pub(super) fn has_same_columns(old: &QueryInput, new: &QueryInput) -> bool {
     let (was, now) = (old.schema.arrow(), new.schema.arrow());
     let read = old.columns.iter().map(|at| was.fields().get(*at));
     read.eq(new.columns.iter().map(|at| now.fields().get(*at)))
-}
-
-/// The rows that a sink reads.
-fn input<'a>(sink: &Definition, catalog: &'a Catalog) -> Option<&'a TopicSchema> {
-    catalog.get(sink.reads.first()?)?.schema.as_ref()
-}
-
-/// The columns that a sink gains without reading its earlier records again. A rebuilt view writes the rows that differ, so its sink has none.
-fn late_columns(
-    sink: &Definition,
-    (before, after): (&Catalog, &Catalog),
-    steps: &[Step],
-) -> Vec<String> {
-    let mut built = steps.iter().filter_map(|it| it.query.as_ref());
-    let (old, new) = match input(sink, before).zip(input(sink, after)) {
-        Some((old, new)) if old.topic == new.topic => (old, new),
-        _ => return Vec::new(),
-    };
-    if built.any(|it| it.result.topic == new.topic) {
-        return Vec::new();
-    }
-    let names = new.columns.iter().map(|it| it.name.clone());
-    Vec::from_iter(names.filter(|name| old.columns.iter().all(|it| it.name != *name)))
-}
-
-/// The table that a sink must empty, because its topic starts over. Also notes the columns that become wider.
-fn emptied(
-    sink: &mut Definition,
-    (before, after): (&Catalog, &Catalog),
-    steps: &[Step],
-) -> Result<Option<String>, SqlError> {
-    let job = stored_sink(sink, after)?;
-    let is_refilled = |old: &TopicSchema, new: &TopicSchema| {
-        old.topic != new.topic || steps.iter().any(|it| it.renewed() == Some(&new.topic))
-    };
-    let fits = |(old, new): &(&TopicSchema, &TopicSchema)| match is_refilled(old, new) {
-        // No row with an old key stays, and every database can make an INT key a BIGINT.
-        true => with_wider_integers(old, new).has_room_for(new),
-        false => old.has_room_for(new),
-    };
-    let Some((old, new)) = input(sink, before).zip(input(sink, after)).filter(fits) else {
-        return Err(SqlError::new(
-            "its table has another key or other column types",
-        ));
-    };
-    for (
-        Column {
-            name, column_type, ..
-        },
-        wider,
-    ) in old.changed_types(new)
-    {
-        if !job.can_widen(column_type, wider) {
-            let message =
-                format!("its target can't change column {name} from {column_type} to {wider}");
-            return Err(SqlError::new(message));
-        }
-        if let Some(sink) = sink.sink_mut() {
-            sink.narrower.push((name.clone(), column_type.clone()));
-        }
-    }
-    if !is_refilled(old, new) {
-        return Ok(None);
-    }
-    match job.destination() {
-        Destination::Table {
-            system: system @ ("sqlite" | "postgres" | "mysql" | "mariadb"),
-            table,
-            ..
-        } => Ok(Some(format!("table {table} in {system}"))),
-        _ => Err(SqlError::new(
-            "its target has the old rows, and only a table in a SQL database can be refilled",
-        )),
-    }
-}
-
-/// The `old` rows, with BIGINT for each INT column that has it in `new`.
-fn with_wider_integers(old: &TopicSchema, new: &TopicSchema) -> TopicSchema {
-    let mut rows = old.clone();
-    for column in &mut rows.columns {
-        let is_big = |it: &Column| it.name == column.name && it.column_type == ColumnType::BigInt;
-        if column.column_type == ColumnType::Int && new.columns.iter().any(is_big) {
-            column.column_type = ColumnType::BigInt;
-        }
-    }
-    rows
 }
 
 #[cfg(test)]

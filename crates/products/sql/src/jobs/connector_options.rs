@@ -11,8 +11,8 @@ use mainstem_security::providers::placeholders;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Statement, WithOptions};
 
-use crate::catalog::definitions::Definition;
 use crate::catalog::definitions::connectors::tables_topic;
+use crate::catalog::definitions::{Definition, Details};
 
 const POSTGRES_URL: &str = "postgres://user:password@host:5432/database";
 const MYSQL_URL: &str = "mysql://user:password@host:3306/database";
@@ -106,6 +106,13 @@ pub(crate) fn properties(name: &str, definition: &Definition) -> Result<Properti
         own.insert(name, value);
     }
     options.finish()?;
+    if let Details::Connector {
+        rebuilds: Some(table),
+        ..
+    } = &definition.details
+    {
+        own.insert("mainstem.sql.rebuild".to_owned(), table.clone());
+    }
     Ok(own)
 }
 

@@ -10,6 +10,7 @@ use mainstem_exec::secret::hide_passwords;
 use mainstem_exec::sink::Destination;
 use mainstem_exec::view_ends::ViewEnds;
 use mainstem_jobs::JobStatus;
+use mainstem_jobs::recheck::{self, Rechecks};
 use mainstem_jobs::reconcile::{
     self, ReconcileContext, ReconcileOutcome, ReconcileRequest, ReconcileVerdict,
     ResolvedDeadLetters, shortened,
@@ -20,13 +21,12 @@ use mainstem_jobs::redrive::{
 use mainstem_plugin::Error;
 use mainstem_registry::Registry;
 use mainstem_security::Files;
-use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::ObjectKind;
 
 use super::stored_sink::stored_sink;
 use super::subject::Subject;
 use super::view::View;
-use crate::catalog::definitions::{Catalog, Definition, Definitions};
+use crate::catalog::definitions::{Catalog, Definition, Definitions, SinkDetails};
 use crate::query;
 
 /// Parts of a query whose results may depend on the order of its rows.
@@ -66,40 +66,69 @@ pub(crate) struct Comparison {
 }
 
 impl Comparison {
-    /// Repeats the comparison while the job runs, if its options ask for that. `late` is the run of a sink with late columns.
-    pub(crate) fn schedule(self, status: &Arc<JobStatus>, late: Option<(u64, u64)>) {
+    /// Repeats the comparison while the job runs, if its options ask for that. A sink first does what its definition requests.
+    pub(crate) fn schedule(self, status: &Arc<JobStatus>, definition: &Definition) {
         let pause: Option<Duration> = match &self.subject {
             Subject::View(view) => view.reconcile,
             Subject::Sink(sink) => sink.reconcile,
         };
-        let name = self.name.clone();
-        let compare = move || {
-            let comparison = self.clone();
-            Box::pin(async move {
-                let outcome = comparison.run(&ReconcileRequest::default()).await;
-                if let Some(run) = late.filter(|_| outcome.has_compared_without_difference()) {
-                    // After a failure, the sink only compares again at its next start.
-                    let _ = Box::pin(comparison.forget_late_columns(run)).await;
-                }
-                outcome
-            }) as _
-        };
-        if pause.is_some() || late.is_some() {
-            mainstem_jobs::recheck::schedule(&name, pause, status, Box::new(compare));
-        }
+        let request = definition
+            .sink()
+            .filter(|it| it.needs_repair() || !it.earlier.is_empty());
+        let (name, run) = (self.name.clone(), definition.run());
+        let rebuild = request.map(SinkDetails::needs_repair);
+        let rebuild = rebuild
+            .map(|repairs| recheck::with(self.clone(), move |own| own.rebuild(run, repairs)));
+        let compare = recheck::with(self, async |own: Self| {
+            Some(own.run(&ReconcileRequest::default()).await)
+        });
+        let scheduled = pause.map(|pause| (pause, compare));
+        recheck::schedule(
+            &name,
+            status,
+            Rechecks {
+                rebuild,
+                has_inputs: true,
+                scheduled,
+            },
+        );
     }
 
-    async fn forget_late_columns(&self, run: (u64, u64)) -> Result<(), SqlError> {
+    /// Ends the requests of a sink that has caught up, after the repair that they may need.
+    async fn rebuild(self, run: (u64, u64), repairs: bool) -> Option<ReconcileOutcome> {
+        let Subject::Sink(sink) = &self.subject else {
+            return None;
+        };
+        let mut outcome = None;
+        if repairs && sink.has_table() {
+            outcome = Some(reconcile::rebuild(async |request| self.run(request).await).await);
+        }
+        let is_right = outcome
+            .as_ref()
+            .is_none_or(ReconcileOutcome::has_compared_without_difference);
         let decide = async |catalog: &Catalog| {
-            let sink = catalog.get(&self.name).filter(|it| it.run() == run);
-            let sink = sink.filter(|it| !it.late_columns().is_empty()).cloned();
+            let sink = catalog
+                .get(&self.name)
+                .filter(|it| it.run() == run && it.next.is_none())
+                .cloned();
             Ok(Vec::from_iter(sink.and_then(|mut sink| {
-                sink.sink_mut()?.late_columns.clear();
+                let details = sink.sink_mut()?;
+                (details.earlier, details.switched_at) = Default::default();
+                if is_right {
+                    details.settle();
+                }
                 Some((self.name.clone(), Some(sink)))
             })))
         };
-        let cluster = Cluster::connect(self.cluster.clone()).await?;
-        Definitions::new(cluster).change(decide).await
+        sink.settle();
+        let stored = async {
+            let cluster = Cluster::connect(self.cluster.clone()).await?;
+            Definitions::new(cluster).change(decide).await
+        };
+        match Box::pin(stored).await {
+            Ok(()) => outcome,
+            Err(error) => Some(ReconcileOutcome::unknown(error.message)),
+        }
     }
 
     pub(crate) async fn run(&self, request: &ReconcileRequest) -> ReconcileOutcome {

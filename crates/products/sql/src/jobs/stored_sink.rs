@@ -1,6 +1,6 @@
 //! Turns a stored definition back into its sink.
 
-use mainstem_exec::sink::SinkJob;
+use mainstem_exec::sink::{SinkJob, SinkRequest};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Statement;
 
@@ -23,6 +23,14 @@ pub(crate) fn stored_sink(definition: &Definition, catalog: &Catalog) -> Result<
     let source = source.ok_or_else(|| SqlError::new(format!("{} doesn't exist", from.text)))?;
     let mut sink = SinkJob::new(&name, source, options, definition.directory.as_ref())?;
     let stored = definition.sink().cloned().unwrap_or_default();
+    let is_repair_due = stored.needs_repair();
     (sink.narrower, sink.verifies_tls) = (stored.narrower, stored.verifies_tls);
-    Ok(sink.refilling(stored.is_rebuilt, stored.refills_from))
+    Ok(sink.requesting(SinkRequest {
+        refills_from: stored.refills_from,
+        is_rebuilt: stored.is_rebuilt,
+        earlier: stored.earlier,
+        switched_at: stored.switched_at,
+        is_repair_due,
+        replacements: stored.replacements.unwrap_or(0),
+    }))
 }

@@ -15,6 +15,7 @@
 mod catch_up;
 mod checks;
 mod drain;
+mod refills;
 mod subjects;
 mod takeover;
 
@@ -193,6 +194,7 @@ impl Switch {
                 if self.catch_up(steps, after).await? && self.check_rows(steps, after).await? {
                     // Without the rights, the old version isn't even paused.
                     self.renewals(steps, after).await?;
+                    self.check_subjects(steps, after).await?;
                     self.enter(phase, Phase::Draining).await?;
                 }
             }
@@ -210,7 +212,12 @@ impl Switch {
                     }
                 };
                 match tokio::time::timeout(limit, drained).await {
-                    Ok(Ok(Some(renewals))) => self.commit(steps, &renewals).await?,
+                    Ok(Ok(Some(renewals))) => {
+                        if let Err(error) = self.commit(steps, &renewals).await {
+                            self.enter(phase, Phase::Building).await?;
+                            return Err(error);
+                        }
+                    }
                     // The old version must not stand still for long.
                     ended => {
                         self.enter(phase, Phase::Building).await?;

@@ -76,7 +76,7 @@ pub(crate) async fn delete_state(cluster: &Cluster, name: &str) -> Result<(), Cl
 /// Copies the rows of a topic to the trash. Returns the way back, if it had any.
 pub(crate) async fn save_rows(cluster: &Cluster, topic: &str) -> Result<Option<String>, SqlError> {
     match Box::pin(mainstem_client::load::trash::save(cluster, topic)).await {
-        Ok(records) => Ok((records > 0).then(|| format!("for a week, this brings its rows back: mainstem topic undelete {topic}"))),
+        Ok(copy) => Ok(copy.map(|_| format!("for a week, this brings its rows back: mainstem topic undelete {topic}"))),
         Err(error) => Err(SqlError::new(format!("the rows of topic {topic} stay, because no copy of them can be kept: {error}"))
             .hint(format!("to delete them for good, run mainstem topic delete {topic}, and then the statement again"))),
     }

@@ -271,7 +271,7 @@ async fn next_of(
     Ok(Next {
         built: step.query.as_ref().map(|_| Built::beside(&step.name)),
         emptied,
-        refills: step.emptied.is_some(),
+        refills: step.refill.is_some(),
         author: step.author.clone(),
         starts_anew: step.starts_anew,
         keeps_state: step.keeps_state(),

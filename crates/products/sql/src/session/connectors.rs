@@ -88,6 +88,7 @@ impl Session {
             ..Definition::new(Details::Connector {
                 is_source: from.is_none(),
                 is_dropped: false,
+                rebuilds: None,
             })
         };
         let placed = |error: SqlError| SqlError {
@@ -227,7 +228,7 @@ impl Session {
     }
 
     /// Each change starts the task again.
-    async fn change_connector(
+    pub(super) async fn change_connector(
         &mut self,
         name: &str,
         change: &dyn Fn(&mut Definition),
@@ -244,7 +245,7 @@ impl Session {
     }
 
     /// Waits until the present run has started or failed, and perhaps for its snapshot. `None` if no worker reports on it.
-    async fn await_connector(
+    pub(super) async fn await_connector(
         &mut self,
         name: &str,
         awaits_snapshot: bool,

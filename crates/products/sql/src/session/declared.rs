@@ -168,6 +168,14 @@ impl Session {
             .collect())
     }
 
+    /// The sinks whose targets still have rows from before a replacement. Only their definitions know which.
+    pub async fn following_sinks(&mut self) -> Result<Vec<String>, SqlError> {
+        let catalog = self.catalog().await?;
+        let all = catalog.in_order().into_iter();
+        let following = all.filter(|it| it.1.sink().is_some_and(|it| !it.earlier.is_empty()));
+        Ok(following.map(|it| it.0.to_owned()).collect())
+    }
+
     /// Checks that the `new` definitions can be created in this order, once the `removed` ones are gone. It writes nothing.
     ///
     /// Returns the views that only Flink can check.

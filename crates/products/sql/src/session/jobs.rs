@@ -322,6 +322,7 @@ impl Session {
 fn controlled(mut found: Definition, control: Control) -> Definition {
     if let (Control::Restart | Control::Skip, Some(sink)) = (control, found.sink_mut()) {
         sink.late_columns.clear();
+        sink.is_repair_due = false;
     }
     match control {
         Control::Pause => Definition {

@@ -92,7 +92,8 @@ impl Session {
             old: new.clone(),
             new,
             query: Some(query),
-            emptied: None,
+            refill: None,
+            outgrows_sink: false,
             author: None,
             starts_anew: false,
         };

@@ -33,7 +33,7 @@ pub enum ReplaceEffect {
     /// Its job, if it has one, goes on where it is.
     Continued,
     KeepsState,
-    /// A view is computed again, and a sink refills its table.
+    /// A view is computed again, and a sink's target gets the new rows.
     Rebuilt,
 }
 

@@ -8,6 +8,7 @@ use mainstem_access::{Operation, Permissions};
 use mainstem_client::Cluster;
 use mainstem_dialect::meaning::syntax_warnings;
 use mainstem_exec::topics;
+use mainstem_jobs::reconcile::shortened;
 use mainstem_rows::schema::identifier;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Name, ObjectKind, Parsed, ReplaceConsent, Statement, same_text};
@@ -23,6 +24,7 @@ use super::{Session, StatementResult, retention};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::{check_drop, check_job, check_new, require_topic, visible};
 use crate::define::rebuild::{Readers, StateUse, Step, affected};
+use crate::limits::REFILL_WAIT;
 
 impl Session {
     /// The new query of a view may use columns that its captured tables have gained, as after a rename.
@@ -106,19 +108,18 @@ impl Session {
         let gaps = gaps(&cluster, &steps, &known).await?;
         let widened = (others.outgrown()).map(|it| format!("widen the columns of {it} too"));
         let rebuilt = self.effects(&cluster, &steps, &known).await?;
-        let effects = [widened.collect(), rebuilt, gaps.clone()].concat();
+        let passed = passed_on(&steps).filter(|_| !gaps.is_empty());
+        let effects = [widened.collect(), rebuilt, gaps.clone(), passed.collect()].concat();
         if consent.is_none() && !effects.is_empty() {
             let what = format!("replacing {}", name.text);
             return Err(ask_consent(&what, &effects, &create.text));
         }
         let initiator = Initiator::Statement(consent.unwrap_or(ReplaceConsent::Confirmed));
-        let late = Vec::from_iter(steps.iter().filter_map(gained_column_warning));
         let done = self.rebuild(&name.text, steps, (&all, &inferred), initiator);
         let done = done.await?;
         let gaps = gaps.iter().map(|it| format!("the statement had to {it}"));
         self.warnings
             .extend(inferred.warnings.into_iter().chain(hiding).chain(gaps));
-        self.warnings.extend(late);
         self.warn_of(&statement).await?;
         Ok(Some(StatementResult::Done(done)))
     }
@@ -220,11 +221,13 @@ impl Session {
                 effects.push(format!(
                     "rebuild the view {name} in topic {topic}; its old topic stays"
                 ));
-            } else if let Some(table) = &step.emptied {
+            } else if let Some(refill) = &step.refill {
                 check_refillable(cluster, step, steps, all).await?;
-                effects.push(format!(
-                    "refill the sink {name}: all rows of {table} are deleted first, and new rows that it refuses go to the DLQ"
-                ));
+                let target = &refill.target;
+                effects.push(match refill.replaces_all {
+                    true => format!("refill the sink {name}: the rows that it has written to {target} are replaced, and new rows that it refuses go to the DLQ"),
+                    false => format!("refill the sink {name}: {target} gets the rows that differ"),
+                });
             }
             if let Some(owner) = (step.old.owner.as_ref())
                 .filter(|_| step.query.is_some() && step.old.owner != step.new.owner)
@@ -314,7 +317,14 @@ impl Session {
     ) -> Result<String, SqlError> {
         let (mut lines, catalog) = (vec![format!("replaced {name}")], self.catalog().await?);
         for job in jobs {
-            let report = self.first_report(&job).await?;
+            let mut report = self.first_report(&job).await?;
+            if catalog
+                .get(&job)
+                .and_then(Definition::sink)
+                .is_some_and(|it| !it.earlier.is_empty())
+            {
+                report = self.await_request(&job, Some(REFILL_WAIT)).await?;
+            }
             if let Some(cause) = report.failure() {
                 return Err(SqlError::new(format!(
                     "{name} is replaced, but {job} has failed: {cause}"
@@ -336,25 +346,36 @@ impl Session {
     }
 }
 
-/// For a sink that gains a column, and doesn't copy its earlier records again.
-pub(super) fn late_column_warning(sink: &str, column: &str) -> String {
-    format!(
-        "the rows that {sink} has already copied have NULL in the new column {column:?}; to find those that should have a value: mainstem reconcile {sink}, and in a SQL database --repair fills them"
-    )
+/// What the sinks do with a result that lacks some input.
+fn passed_on(steps: &[Step]) -> impl Iterator<Item = String> {
+    let sinks = steps.iter().filter(|it| it.new.kind() == ObjectKind::Sink);
+    sinks.map(|it| format!("pass that result on to the target of the sink {}", it.name))
 }
 
-fn gained_column_warning(step: &Step) -> Option<String> {
-    let column = step.new.late_columns().get(step.old.late_columns().len())?;
-    Some(late_column_warning(&step.name, column))
-}
-
-/// Fails if a sink would empty its table for a topic that doesn't exist.
+/// Fails if a sink would lose rows that no topic has, or empty its table for a topic that doesn't exist.
 async fn check_refillable(
     cluster: &Cluster,
     sink: &Step,
     steps: &[Step],
     all: &Catalog,
 ) -> Result<(), SqlError> {
+    let keyless = sink
+        .refill
+        .iter()
+        .filter_map(|it| it.keyless_topic.as_deref());
+    let expired = shortened(cluster, &Vec::from_iter(keyless.map(Into::into))).await;
+    if let Some(topic) = expired
+        .map_err(|error| SqlError::new(error.to_string()))?
+        .first()
+    {
+        let message = format!(
+            "{} has copied records that have since expired in topic {topic}, and a refill would delete their rows",
+            sink.name
+        );
+        return Err(
+            SqlError::new(message).hint("drop the sink, and copy the new version to another table")
+        );
+    }
     for topic in sink
         .new
         .reads

@@ -1,4 +1,4 @@
-//! `REBUILD` and `ADD COLUMN`. Each derives a `CREATE OR REPLACE` from the stored statement, and [runs that](super::replace).
+//! `REBUILD` and `ADD COLUMN`. For a view, each derives a `CREATE OR REPLACE` from the stored statement, and [runs that](super::replace).
 
 use mainstem_dialect::computed::parse;
 use mainstem_rows::schema::identifier;
@@ -6,34 +6,58 @@ use mainstem_syntax::error::{ErrorClass, SqlError};
 use mainstem_syntax::statement::{Name, ObjectKind, ReplaceConsent, Statement, with_column};
 
 use super::{Session, StatementResult, missing};
-use crate::catalog::permission::{check_drop, visible};
+use crate::catalog::permission::{check_drop, is_admin, visible};
 
 impl Session {
+    /// A sink or a database's source [repairs its copy](super::repair). A captured table does that too, after its views have got its present columns.
+    pub(super) async fn rebuild_any(
+        &mut self,
+        name: &Name,
+        consent: Option<ReplaceConsent>,
+    ) -> Result<StatementResult, SqlError> {
+        let all = self.connected().await?.definitions.catalog().await?;
+        let (catalog, text) = (visible(&self.rights, all.clone()), &*name.text);
+        let placed = |error| SqlError {
+            place: name.place,
+            ..error
+        };
+        let done = match (catalog.get(text), catalog.database_of(text)) {
+            (Some(old), _) if old.kind() == ObjectKind::Sink => {
+                check_drop(&self.rights, text, old)?;
+                self.rebuild_sink(text, old).await
+            }
+            (None, _) if catalog.connector(text).is_some() => {
+                self.rebuild_connector(text, None).await
+            }
+            (None, Some(source)) if self.captured(text, &catalog).await?.is_some() => {
+                self.rebuild_connector(source, Some(text)).await
+            }
+            (Some(old), Some(source)) if old.is_inferred() && is_admin(&self.rights) => {
+                let replaced = self.rebuild_view(name, consent).await?;
+                match self.rebuild_connector(source, Some(text)).await {
+                    Ok(_) => {}
+                    Err(error) => self.warnings.push(error.message),
+                }
+                return Ok(replaced);
+            }
+            _ => return self.rebuild_view(name, consent).await,
+        };
+        done.map(StatementResult::Done).map_err(placed)
+    }
+
     /// Replaces a view by the same query. That corrects the rows that depend on when their input arrived, such as those of a lookup join.
     ///
     /// A captured table gets the columns that it has in its database now.
-    pub(super) async fn rebuild_view(
+    async fn rebuild_view(
         &mut self,
         name: &Name,
         consent: Option<ReplaceConsent>,
     ) -> Result<StatementResult, SqlError> {
         let all = self.connected().await?.definitions.catalog().await?;
         let catalog = visible(&self.rights, all.clone());
-        let old = catalog.get(&name.text).or(catalog.connector(&name.text));
-        let old = old.ok_or_else(|| match catalog.database_of(&name.text) {
-            Some(_) => {
-                let message = format!(
-                    "no view reads {}, so there is nothing to rebuild",
-                    name.text
-                );
-                let hint = "queries and a sink of the whole source follow a table by themselves";
-                SqlError::new(message)
-                    .of(ErrorClass::NoTable)
-                    .hint(hint)
-                    .at(name.place)
-            }
-            None => missing(name, &catalog),
-        })?;
+        let old = catalog
+            .get(&name.text)
+            .ok_or_else(|| missing(name, &catalog))?;
         // The user's catalog may show a view as a table.
         check_drop(&self.rights, &name.text, all.get(&name.text).unwrap_or(old))?;
         let table = match old.is_inferred() {
@@ -47,7 +71,7 @@ impl Session {
             let error = SqlError::new(format!("{} is a {}", name.text, old.kind()))
                 .of(ErrorClass::WrongKind);
             return Err(error
-                .hint("REBUILD takes a MATERIALIZED VIEW, or a table of a database's source")
+                .hint("REBUILD takes a MATERIALIZED VIEW, a SINK, or a database's source or one of its tables")
                 .at(name.place));
         };
         let create = parse(&new.statement)?

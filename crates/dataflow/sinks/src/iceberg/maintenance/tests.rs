@@ -71,7 +71,7 @@ impl Shop {
 
     /// The connection of another task.
     async fn home(&self) -> Home {
-        let local = Local::open(&LakeOptions::at(self.dir.path()), "other").await;
+        let local = Local::open(&LakeOptions::at(self.dir.path()), "other", None).await;
         Home::Local(Box::new(local.unwrap()))
     }
 

@@ -114,6 +114,7 @@ fn copy(log: &MemoryLog, name: &str, options: &str) -> Result<JobStatus, JobErro
         keeps_rows: sink(&options).keeps_rows,
         registry: &Registry::in_memory(),
         files: &Files::Anywhere,
+        sink: None,
     };
     let sink = || Connected::new(&to, RowDecoder::new(from.clone()), None);
     status.finish();

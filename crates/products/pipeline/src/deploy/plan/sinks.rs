@@ -13,9 +13,29 @@ impl Planner<'_> {
     /// A sink stores its position next to its table, under its own name and for one topic.
     pub(super) fn check_sink(&mut self, sink: &Defined) {
         self.check_table_is_free(sink);
-        if !self.starts_over(sink) {
+        // A replacement removes only the rows that the sink has written, so it needs no consent.
+        if self.effect(&sink.name).is_some() {
             return;
         }
+        let table = Output::of_sink(sink);
+        let is_same = |old: &Defined| old.name == sink.name && Output::of_sink(old) == table;
+        if self.cluster.following_sinks.contains(&sink.name)
+            && self.cluster.definitions.iter().any(is_same)
+        {
+            let cause = format!(
+                "{} hasn't got the rows of its changed view yet, and a new sink couldn't remove the old ones",
+                label(sink)
+            );
+            let remedy = format!(
+                "resume or restart it, and wait until SHOW JOBS shows no lag, or {NEW_TABLE}"
+            );
+            self.plan.object(Risk::Conflict, cause, remedy);
+        } else if self.starts_over(sink) {
+            self.check_new_start(sink);
+        }
+    }
+
+    fn check_new_start(&mut self, sink: &Defined) {
         let table = Output::of_sink(sink);
         let Some(old) = self
             .earlier()
@@ -51,7 +71,7 @@ impl Planner<'_> {
                 ),
                 format!("keep the name, or {NEW_TABLE}"),
             );
-        } else if has_other_types && self.effect(&sink.name).is_none() {
+        } else if has_other_types {
             // A new sink doesn't know which columns the old one has made, so it widens none.
             self.plan.object(
                 Risk::Conflict,
@@ -68,6 +88,12 @@ impl Planner<'_> {
                 ),
                 Some("file") => "give the sink a new \"path\"".to_owned(),
                 _ => NEW_TABLE.to_owned(),
+            };
+            let remedy = match old.text == sink.text {
+                true => remedy,
+                false => {
+                    format!("apply the change of its input before that of the sink, or {remedy}")
+                }
             };
             self.plan.object(
                 Risk::Conflict,

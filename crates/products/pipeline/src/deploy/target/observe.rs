@@ -95,6 +95,7 @@ impl DeployTarget {
             pipelines,
             topics: self.topics(&scope, &all_topics).await?,
             definitions: session.defined().await?,
+            following_sinks: session.following_sinks().await?,
             sink_directories: session.sink_directories().await?,
             replaced_inputs: mainstem_sql::replaced_inputs(&self.cluster).await?,
             connectors: self.connectors(&scope).await?,

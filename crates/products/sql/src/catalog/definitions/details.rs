@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use mainstem_client::stored::StoredValueError;
 use mainstem_dialect::meaning::Edition;
+use mainstem_exec::sink::EarlierRows;
 use mainstem_rows::schema::ColumnType;
 use mainstem_security::Home;
 use mainstem_syntax::statement::ObjectKind;
@@ -32,6 +33,9 @@ pub(crate) enum Details {
     Connector {
         is_source: bool,
         is_dropped: bool,
+        /// During a `REBUILD`: the table that its task repairs, or `*` for all.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        rebuilds: Option<String>,
     },
     /// A job that only lets Flink try a view.
     Trial {
@@ -141,16 +145,43 @@ pub(crate) struct SinkDetails {
     /// The id of the shared directory in which the sink's author saw the file. A node with that directory gets the sink first.
     /// It is empty if the author saw none, but worked on a cluster.
     pub(crate) near: Option<String>,
-    /// With `refill`, the id of the only topic that it may empty its table for: the one that it had when it was created.
+    /// The id of the only topic for which it may remove the rows of another: the one that it had when it was created, or that a replacement made.
     pub(crate) refills_from: Option<String>,
     /// True if a user has agreed that it empties its table for the topic `refills_from`.
     pub(crate) is_rebuilt: bool,
+    /// The inputs before that replacement, until its target has the new rows.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) earlier: Vec<EarlierRows>,
+    /// See [`mainstem_exec::sink::SinkRequest::switched_at`].
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) switched_at: Vec<i64>,
+    /// See [`mainstem_exec::sink::SinkRequest::replacements`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) replacements: Option<u32>,
+    /// True from a `REBUILD` until its repair has ended.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_repair_due: bool,
+    /// True if an admin has given it to its owner, who then needn't be one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_delegated: bool,
     /// The types that columns had before a replacement made them wider. Its table may still have them.
     pub(crate) narrower: Vec<(String, ColumnType)>,
-    /// The columns that it got after it had copied rows. It compares its table at each start, until that has no difference.
+    /// The columns that it got after it had copied rows. It repairs its table at each start, until that has no difference.
     pub(crate) late_columns: Vec<String>,
     /// False if release 0.5 has created it, and the certificate of its database has never passed a check.
     pub(crate) verifies_tls: bool,
+}
+
+impl SinkDetails {
+    pub(crate) fn needs_repair(&self) -> bool {
+        self.is_repair_due || !self.late_columns.is_empty()
+    }
+
+    /// Ends its requests, once the target is right.
+    pub(crate) fn settle(&mut self) {
+        (self.earlier, self.switched_at, self.late_columns) = Default::default();
+        self.is_repair_due = false;
+    }
 }
 
 /// The topic of a dropped view.
@@ -287,10 +318,6 @@ impl Definition {
 
     pub(crate) fn home(&self) -> Option<&Home> {
         self.sink()?.home.as_ref()
-    }
-
-    pub(crate) fn late_columns(&self) -> &[String] {
-        self.sink().map_or(&[], |it| &it.late_columns)
     }
 
     pub(crate) fn trial(&self) -> Option<&FlinkTrial> {

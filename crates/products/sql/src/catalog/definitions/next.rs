@@ -34,7 +34,7 @@ pub(crate) struct Next {
     pub(crate) emptied: BTreeMap<String, Vec<(String, String)>>,
     /// The same, once the old job has stopped.
     pub(crate) renewals: Vec<Renewal>,
-    /// True for a sink that empties its table.
+    /// True for a sink whose input gets a new topic.
     pub(crate) refills: bool,
     /// The switch touches users' topics with this user's rights. `None` if the statement's connection could change any definition.
     #[serde(default, skip_serializing_if = "Option::is_none")]

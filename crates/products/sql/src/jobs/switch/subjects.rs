@@ -20,6 +20,21 @@ impl Switch {
         Ok(())
     }
 
+    /// Fails if the registry would refuse [`Self::move_subjects`], which comes after the point of no return.
+    pub(super) async fn check_subjects(
+        &self,
+        steps: &[Step<'_>],
+        after: &Catalog,
+    ) -> Result<(), SqlError> {
+        let registry = Registry::new(self.options.clone());
+        for topic in renewing(steps).filter_map(|(name, ..)| after.topic_of(name)) {
+            for subject in subjects_of(topic) {
+                registry.check_delete(&subject).await.map_err(sql_error)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Moves the schemas of the next versions to the subjects of their views.
     pub(super) async fn move_subjects(
         &self,
@@ -42,9 +57,12 @@ fn renewing<'a>(steps: &'a [Step<'a>]) -> impl Iterator<Item = (&'a str, &'a Nex
 }
 
 pub(crate) async fn delete_subjects(registry: &Registry, topic: &str) -> Result<(), SqlError> {
-    for part in ["key", "value"] {
-        let subject = format!("{topic}-{part}");
+    for subject in subjects_of(topic) {
         registry.delete(&subject).await.map_err(sql_error)?;
     }
     Ok(())
+}
+
+fn subjects_of(topic: &str) -> [String; 2] {
+    ["key", "value"].map(|part| format!("{topic}-{part}"))
 }

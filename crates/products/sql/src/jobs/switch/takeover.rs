@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use mainstem_client::{Cluster, Renewal, when};
 use mainstem_exec::grants::handover_grants;
 use mainstem_exec::handover::{HandoverError, InitialState, ViewHandover, WriterClaim};
-use mainstem_exec::topics;
 use mainstem_jobs::{Job, fence_group_of, fence_job};
 use mainstem_protocol::Str;
 use mainstem_syntax::error::SqlError;
 
+use super::refills::{NewInput, save_inputs};
 use super::{Step, Switch, for_each, levels, views};
 use crate::catalog::definitions::next::{Built, Next, Phase};
 use crate::catalog::definitions::{Catalog, Change, Definition};
@@ -64,11 +64,16 @@ impl Switch {
                 traces::dismiss_letters(&self.cluster, name, &old.dead_letters).await?;
             }
         }
+        let before = self.definitions.catalog().await?;
+        let earlier = save_inputs(&self.cluster, steps, &before).await?;
         let now = when::now_ms();
         self.change(Phase::Draining, |name, old| {
             let mut new = old.in_phase(Some(Phase::Switching), now);
             if let Some(next) = &mut new.next {
                 next.renewals = renewals.get(name).cloned().unwrap_or_default();
+                if let Some(sink) = next.definition.sink_mut() {
+                    sink.earlier.extend(earlier.get(name).cloned());
+                }
             }
             new
         })
@@ -194,8 +199,7 @@ impl Switch {
                 .first()
                 .and_then(|it| after.topic_of(it));
             if let Some(input) = input.filter(|_| next.refills) {
-                traces::delete_state(&cluster, name).await?;
-                refilled.insert(*name, topics::find(&cluster, input).await?.id);
+                refilled.insert(*name, NewInput::of(&cluster, name, input).await?);
             }
         }
         let root = &self.root;
@@ -209,11 +213,11 @@ impl Switch {
                     view.is_switched = true;
                     view.completed_at_ms = (!next.starts_anew).then(when::now_ms);
                 }
-                if let (Some(new), Some(id)) = (
+                if let (Some(new), Some(input)) = (
                     new.as_mut().and_then(Definition::sink_mut),
                     refilled.get(&**name),
                 ) {
-                    (new.refills_from, new.is_rebuilt) = (Some(id.clone()), true);
+                    input.give_to(new);
                 }
             }
             Ok(catalog.with_unused_sources(changes))

@@ -407,11 +407,11 @@ fn spawn(
         }
     };
     let growth = Growth::of(definition, catalog, &context.options.cluster, context.widen);
-    let files = files.clone();
+    let (files, stored) = (files.clone(), definition.clone());
     let started = match subject {
         Subject::View(view) => launch.start(name, move |status| async move {
             limit(&status);
-            comparison.schedule(&status, None);
+            comparison.schedule(&status, &stored);
             let start = |outgrowth| {
                 let (reach, own) = ((files.clone(), owner.clone()), (status.clone(), outgrowth));
                 view.clone().run(shared.clone(), reach, own).boxed_local()
@@ -420,14 +420,13 @@ fn spawn(
         }),
         Subject::Sink(mut sink) => {
             let upstream = check_sink(&sink, &files, definition, catalog)?;
-            let late = (!definition.late_columns().is_empty()).then(|| definition.run());
             launch.start(name, move |status| async move {
                 let reading = Box::pin(upstream.tables(&comparison.cluster));
                 match status.unless_stopped(reading).await {
                     Some(tables) => sink.upstream = tables,
                     None => return Ok(()),
                 }
-                comparison.schedule(&status, late);
+                comparison.schedule(&status, &stored);
                 let start = |outgrowth| {
                     let mut sink = sink.clone();
                     sink.outgrowth = outgrowth;

@@ -9,7 +9,7 @@ use mainstem_rows::guess::can_be_column;
 use mainstem_rows::limits::GUESSED_COLUMNS_MAX;
 use mainstem_rows::schema::{Column, ColumnType};
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{ObjectKind, Statement};
+use mainstem_syntax::statement::Statement;
 use mainstem_views::decode::{DescribedTable, described, widen};
 
 use crate::catalog::definitions::connectors::tables_topic;
@@ -18,7 +18,6 @@ use crate::define::proposal::{for_description, for_rows};
 use crate::jobs::report::JobState;
 use crate::session::Session;
 use crate::session::column_warnings::{Cause, Difference};
-use crate::session::replace::late_column_warning;
 
 /// The tables that `CREATE SOURCE` names.
 const LISTED_TABLES: usize = 5;
@@ -232,15 +231,6 @@ impl Session {
                     "views and sinks don't get the new column {first:?} of {name}, because {}",
                     error.message
                 ));
-                continue;
-            }
-            for sink in catalog.readers(name) {
-                if catalog
-                    .get(sink)
-                    .is_some_and(|it| it.kind() == ObjectKind::Sink)
-                {
-                    self.warnings.push(late_column_warning(sink, &first));
-                }
             }
         }
         Ok(())
