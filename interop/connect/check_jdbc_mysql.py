@@ -272,7 +272,7 @@ def faults() -> None:
     for victim in itertools.islice(itertools.cycle([worker, server, cluster]), KILLS):
         # The lock holds the sinks between their rows and their positions.
         with server.connect() as connection, connection.cursor() as cursor:
-            for statement in ["BEGIN", "SELECT * FROM mainstem_connector_positions FOR UPDATE", "SELECT * FROM mainstem_jobs FOR UPDATE"]:
+            for statement in ["BEGIN", "SELECT * FROM mainstem_connector_positions FOR UPDATE"]:
                 cursor.execute(statement)
             more()
             wait("open commits", lambda: len(rows("SELECT id FROM information_schema.processlist WHERE info LIKE 'UPDATE `mainstem%'")) == 3)

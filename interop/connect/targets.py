@@ -40,7 +40,7 @@ class IcebergRest(Server):
         self.url = f"http://127.0.0.1:{port}"
         self.s3 = {"s3.endpoint": moto.url, "s3.path-style-access": "true", "client.region": "us-east-1"}
         files = {"warehouse": "s3://lake/house", "io-impl": "org.apache.iceberg.aws.s3.S3FileIO"}
-        settings = self.s3 | self.KEYS | files | {"rest.port": str(port), "uri": f"jdbc:sqlite:{DIR}/rest.db", "clients": "1"}
+        settings = self.s3 | self.KEYS | files | {"rest.port": str(port), "uri": f"jdbc:sqlite:{DIR}/rest-{port}.db", "clients": "1"}
         env = {"CATALOG_" + name.upper().replace("-", "__").replace(".", "_"): value for name, value in settings.items()}
         super().__init__("catalogue", [*JAVA, "-cp", f"{libs}/*", "org.apache.iceberg.rest.RESTCatalogServer"], port, env)
 
