@@ -467,9 +467,9 @@ def schedules():
         print(f"CHECK {name} ends with {wait(f'equal copies or a finding after {chosen}', is_truthful, seconds=90, pause=1)}", flush=True)
         node.delete(name)
         node.delete(f"{name}-copy")
-        # A slot outlasts its connector, and PostgreSQL has only ten.
+        # Deleting a connector drops its slot, unless the node has forgotten it. PostgreSQL has only ten.
         drop = f"SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '{name}' AND NOT active"
-        wait("an unused slot", lambda: source(drop))  # noqa: B023
+        wait("an unused slot", lambda: source(drop) or not source(f"SELECT 1 FROM pg_replication_slots WHERE slot_name = '{name}'"))  # noqa: B023
 
 
 def rows_of(execute, table):

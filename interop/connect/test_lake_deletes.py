@@ -307,7 +307,8 @@ def test_a_lake_is_filled_again_after_a_scale_has_grown(postgres, node, eventual
     eventually("the lake", lambda: node.refusal("reconcile", "lake"), "")
     migrate(postgres, "ALTER TABLE orders ALTER price TYPE numeric(12,4); UPDATE orders SET price = 0.1234 WHERE id = 1")
     wait("the dead letter", lambda: "connect-dlq.lake" in node.sql("SHOW JOBS"), 60)
-    assert "there is nothing to rebuild" in node.refusal("sql", "-e", "REBUILD shop.orders")
+    node.sql("REBUILD shop.orders")
+    assert node.refusal("reconcile", "lake"), "the topic is right, and the lake still lacks the row"
 
     node.sql("DROP SINK lake")
     catalog = lake.catalog(folder)
