@@ -21,7 +21,7 @@ pub fn with<T: Clone + Send + 'static, F: Future<Output = Option<ReconcileOutcom
 }
 
 /// What a job compares. Both may be missing.
-pub struct Rechecks {
+pub struct ReconcileSchedule {
     /// Runs first, and again until it ends without a difference.
     pub rebuild: Option<Compare>,
     /// True if that must wait until the job has caught up with its input topics.
@@ -31,16 +31,16 @@ pub struct Rechecks {
 }
 
 /// Runs them until the job ends. Call it within the job's runtime.
-pub fn schedule(name: &str, status: &Arc<JobStatus>, rechecks: Rechecks) {
-    if rechecks.rebuild.is_none() && rechecks.scheduled.is_none() {
+pub fn schedule(name: &str, status: &Arc<JobStatus>, planned: ReconcileSchedule) {
+    if planned.rebuild.is_none() && planned.scheduled.is_none() {
         return;
     }
     let (job, watched) = (name.to_owned(), status.clone());
     let runtime = tokio::runtime::Handle::current();
     let started = background::spawn_low("reconcile", move || {
         let repeat = async {
-            if let Some(rebuild) = &rechecks.rebuild {
-                if rechecks.has_inputs {
+            if let Some(rebuild) = &planned.rebuild {
+                if planned.has_inputs {
                     watched.catch_up().await;
                 }
                 loop {
@@ -54,7 +54,7 @@ pub fn schedule(name: &str, status: &Arc<JobStatus>, rechecks: Rechecks) {
                 tokio::time::sleep(REBUILD_SHOWN).await;
                 watched.set_reconciled(None);
             }
-            let Some((pause, compare)) = &rechecks.scheduled else {
+            let Some((pause, compare)) = &planned.scheduled else {
                 return;
             };
             tokio::time::sleep(FIRST_RECONCILE.min(*pause)).await;

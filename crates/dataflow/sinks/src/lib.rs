@@ -46,6 +46,6 @@ pub use objects::{
     aws_endpoint, is_store_option,
 };
 pub use printer::FingerprintBuilder;
-pub use rows::{CapturedTable, Changes, EarlierVersion, Refill, RowLayout, TableCopyJob};
+pub use rows::{CapturedTable, Changes, EarlierVersion, RowLayout, TableCopyJob, TableRefill};
 pub use topic_audit::TopicAudit;
 pub use topic_table::{TableAt, TopicTable};

@@ -63,7 +63,7 @@ pub struct Changes {
 
 /// How a table gets rid of the rows of earlier topics.
 #[derive(Clone, Debug, Default)]
-pub struct Refill {
+pub struct TableRefill {
     /// The versions of the input whose rows the table may have.
     pub earlier: Vec<EarlierVersion>,
     /// False if the table keeps its key and its types, and so only gets the rows that differ.

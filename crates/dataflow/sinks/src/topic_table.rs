@@ -10,7 +10,7 @@ use crate::database::changes::by_row;
 use crate::iceberg::LakeCopy;
 use crate::{
     AllowedDdl, Changes, Database, DatabaseDialect, IcebergOptions, Lake, LakeForm, MysqlServer,
-    PostgresServer, Refill, RowLayout, SinkError, Table, TableCopyJob,
+    PostgresServer, RowLayout, SinkError, Table, TableCopyJob, TableRefill,
 };
 
 /// Where a table is. It is created if it doesn't exist.
@@ -46,7 +46,7 @@ pub struct TopicTable {
     emptied: Option<String>,
     partitions: Vec<Arc<Partition>>,
     /// Without it, a refill empties the table.
-    refill: Option<Refill>,
+    refill: Option<TableRefill>,
     removal: Removal,
 }
 
@@ -84,7 +84,7 @@ impl TopicTable {
     }
 
     /// Tells it which rows the sink has written for earlier topics. Call it before the claim.
-    pub fn set_refill(&mut self, refill: Refill) {
+    pub fn set_refill(&mut self, refill: TableRefill) {
         self.refill = Some(refill);
     }
 

@@ -10,7 +10,7 @@ use super::saved::Rows;
 use super::scan::{text_literal, texts};
 use super::table::Table;
 use super::tables::Database;
-use crate::{Refill, RowLayout, SinkError, TableCopyJob};
+use crate::{RowLayout, SinkError, TableCopyJob, TableRefill};
 
 impl Database {
     /// Deletes all rows in a transaction that stays open. True if there were any.
@@ -30,7 +30,7 @@ impl Database {
         &mut self,
         (job, table): (&TableCopyJob, &mut Table),
         layout: &RowLayout,
-        refill: &Refill,
+        refill: &TableRefill,
     ) -> Result<(), SinkError> {
         let dialect = self.driver.dialect();
         table.found = self.driver.columns(table).await?.into();
@@ -89,7 +89,11 @@ impl Database {
     }
 
     /// Fails if deleting all rows would lose values that no topic has: in a column of the user's, or in a table that refers to this one.
-    async fn check_replaceable(&mut self, table: &Table, refill: &Refill) -> Result<(), SinkError> {
+    async fn check_replaceable(
+        &mut self,
+        table: &Table,
+        refill: &TableRefill,
+    ) -> Result<(), SinkError> {
         let (driver, dialect) = (&mut *self.driver, table.dialect);
         let rows = Rows::open(driver, &table.name, &[]).await?;
         rows.check_deletes(driver, &["1 = 1".to_owned()]).await?;

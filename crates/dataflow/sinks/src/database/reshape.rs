@@ -14,7 +14,7 @@ use super::scan::{text_literal, texts};
 use super::table::{Column, RowColumn, Table};
 use super::writers::split;
 use crate::limits::DEFINITION_MAX_WAIT;
-use crate::{Refill, SinkError, TableCopyJob};
+use crate::{SinkError, TableCopyJob, TableRefill};
 
 /// Each has the clause or statement that drops a unique index, and one of its columns. `$1` is the table.
 const POSTGRES_KEYS: &str = "SELECT coalesce('DROP CONSTRAINT ' || quote_ident(conname), 'DROP INDEX ' || indexrelid::regclass), attname, indisprimary::int
@@ -56,7 +56,7 @@ impl Reshape {
     pub(super) async fn plan(
         driver: &mut dyn Driver,
         table: &Table,
-        refill: &Refill,
+        refill: &TableRefill,
     ) -> Result<Self, SinkError> {
         let olds = refill.earlier.iter();
         let olds = olds.map(|it| Table::of_layout(table.dialect, &table.name, &it.layout));

@@ -15,7 +15,7 @@ use super::{
     AppendTarget, ColumnNames, DELETED, IcebergOptions, Lake, NewTable, PartitionField, Stale,
     UpsertTable, Upserts, partition, upsert,
 };
-use crate::{Changes, Refill, RowLayout, SinkError};
+use crate::{Changes, RowLayout, SinkError, TableRefill};
 
 /// How a SQL sink arranges its rows in a lake.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -93,7 +93,7 @@ impl LakeCopy {
     pub(crate) async fn prepare(
         &mut self,
         lake: &mut Lake,
-        refill: Option<&Refill>,
+        refill: Option<&TableRefill>,
     ) -> Result<(), SinkError> {
         let new = NewTable {
             schema: &self.schema,

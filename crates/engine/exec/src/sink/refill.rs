@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use datafusion::arrow::error::ArrowError;
 use mainstem_rows::schema::TopicSchema;
-use mainstem_sinks::{EarlierVersion, Refill};
+use mainstem_sinks::{EarlierVersion, TableRefill};
 
 use super::earlier::{Difference, EarlierRows};
 use super::plan::{Plan, System};
@@ -173,7 +173,7 @@ impl SinkJob {
         }
     }
 
-    /// See [`Refill::rows`].
+    /// See [`TableRefill::rows`].
     pub(super) fn own_rows(&self, difference: &Difference) -> Option<u64> {
         (!self.is_lake_history()).then_some(difference.rows)
     }
@@ -193,7 +193,7 @@ impl SinkJob {
     }
 
     /// For a database, or a lake on disk.
-    pub(super) fn refill(&self, difference: &mut Difference) -> Result<Refill, ArrowError> {
+    pub(super) fn refill(&self, difference: &mut Difference) -> Result<TableRefill, ArrowError> {
         let mut earlier = Vec::new();
         for (old, stale) in self
             .earlier()
@@ -207,7 +207,7 @@ impl SinkJob {
                 layout: old.layout(),
             });
         }
-        Ok(Refill {
+        Ok(TableRefill {
             earlier,
             replaces_all: self.replaces_all(),
             rows: self.own_rows(difference),

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use mainstem_client::OffsetSpec;
-use mainstem_jobs::recheck::{self, Rechecks};
+use mainstem_jobs::recheck::{self, ReconcileSchedule};
 use mainstem_jobs::reconcile::{self, ReconcileRequest};
 use mainstem_jobs::worker::{Activity, Slot};
 use mainstem_jobs::{ClusterLog, DescriptorNeeds, Descriptors, JobStatus, RunningJob};
@@ -128,7 +128,7 @@ fn schedule(task: &Task, comparison: Comparison) {
     recheck::schedule(
         &task.id.connector,
         &task.status,
-        Rechecks {
+        ReconcileSchedule {
             rebuild,
             has_inputs,
             scheduled,

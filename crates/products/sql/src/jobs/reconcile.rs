@@ -10,7 +10,7 @@ use mainstem_exec::secret::hide_passwords;
 use mainstem_exec::sink::Destination;
 use mainstem_exec::view_ends::ViewEnds;
 use mainstem_jobs::JobStatus;
-use mainstem_jobs::recheck::{self, Rechecks};
+use mainstem_jobs::recheck::{self, ReconcileSchedule};
 use mainstem_jobs::reconcile::{
     self, ReconcileContext, ReconcileOutcome, ReconcileRequest, ReconcileVerdict,
     ResolvedDeadLetters, shortened,
@@ -86,7 +86,7 @@ impl Comparison {
         recheck::schedule(
             &name,
             status,
-            Rechecks {
+            ReconcileSchedule {
                 rebuild,
                 has_inputs: true,
                 scheduled,
