@@ -254,6 +254,19 @@ def test_rows_of_expired_records_are_not_replaced(node, target, eventually):
     assert target.rows() == kept
 
 
+@against(["sqlite"])
+def test_the_status_reports_a_new_column_that_cannot_be_filled(node, target, eventually):
+    node.produce("items", [(None, json.dumps({"city": "Lyon", "total": 3}))])
+    node.run("sql", "--wait", "-e", f"CREATE SOURCE items (city TEXT); CREATE SINK s FROM items WITH ({target.options})")
+    node.sql("ALTER SOURCE items ADD COLUMN total BIGINT")
+    status = [MAINSTEM, "status", "--bootstrap", node.bootstrap, "--console-url", node.console_url, "--registry-url", node.registry_url, "--connect-url", node.url]
+    wait("the finding", lambda: "Job s differs from its source" in subprocess.run(status, capture_output=True, text=True, check=False).stdout, 40)
+    assert target.rows() == normalized([{"city": "Lyon"}])
+    target.sql("DELETE FROM copy")
+    node.sql("REBUILD s")
+    eventually("the filled column", target.rows, normalized([{"city": "Lyon", "total": 3}]))
+
+
 @against(DATABASES)
 def test_indexes_grants_and_views_survive_another_key(node, target, eventually):
     shop = Shop(node, target, eventually)
