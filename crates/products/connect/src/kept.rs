@@ -225,7 +225,14 @@ impl DeclaredConnectors {
                 && metrics.position >= stored.generation
                 && (wanted.iter()).all(|(name, value)| stored.properties.get(name) == Some(value));
             let id = TaskId::new(name, 0);
-            let report = topics.statuses.read(|it| it.current(&id, &stored));
+            let mut report = topics.statuses.read(|it| it.current(&id, &stored));
+            // The status goes through a topic, so it can be older than the end of a snapshot, for which a statement waits.
+            if let (State::Running, None, Some(warning)) =
+                (report.state, &report.trace, &metrics.warning)
+            {
+                (report.trace, report.is_warning) = (mainstem_problem::describe([warning]), true);
+                report.problems.push(warning.clone());
+            }
             is_current.then(|| KeptTask {
                 state: match report.state {
                     State::Failed => KeptState::Failed,

@@ -24,6 +24,8 @@ pub struct TaskMetrics {
     pub snapshot: Option<String>,
     /// True once this start of a source has committed, even nothing.
     pub has_committed: bool,
+    /// The warning of that commit.
+    pub warning: Option<mainstem_problem::Problem>,
     /// The configuration that it has acted on.
     pub(crate) position: i64,
     pub(crate) audience: Audience,

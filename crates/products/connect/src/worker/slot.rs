@@ -200,6 +200,7 @@ pub(super) fn metrics(task: &TaskId, slot: &Slot<Run>, audience: Audience) -> Ta
         committed_at: status.and_then(JobStatus::committed_at),
         snapshot: notes.snapshot.clone(),
         has_committed: notes.has_committed,
+        warning: notes.warning.clone(),
         position: slot.task.position,
         audience,
     }
