@@ -253,7 +253,7 @@ def test_a_table_with_another_key_warns_and_stops_no_other(request, node, postgr
     assert read(node, "SELECT count(*) FROM shop.k")[0] == [(2,)]
 
 
-def test_odd_names_and_types_arrive_or_warn(postgres, node, eventually):
+def test_odd_names_and_types_arrive(postgres, node, eventually):
     postgres.sql("CREATE DATABASE copy")
     postgres.sql("CREATE SCHEMA sales; CREATE TYPE mood AS ENUM ('sad', 'happy')")
     for number, name in enumerate(['"a b"', "a_b", 'sales."x.y"']):
@@ -263,8 +263,7 @@ def test_odd_names_and_types_arrive_or_warn(postgres, node, eventually):
     for number, name in enumerate(["a_u0020b", "a_b", "sales.x_u002ey"]):
         assert read(node, f'SELECT id FROM "shop.{name}"') == ([(number,)], "")
     wait("the table of another schema", lambda: postgres.sql("SELECT to_regclass('sales__x_u002ey')", "copy")[0][0])
-    assert "is an enum" in query(node, "SELECT max(m) FROM shop.a_b")[1]
-    assert "is a decimal" in query(node, "SELECT min(wide) FROM shop.a_b")[1]
+    assert query(node, "SELECT count(*) FROM shop.a_b WHERE m < 'happy' AND wide < 10") == ([(1,)], "")
     postgres.sql("ALTER TABLE a_b ALTER v TYPE numeric(5,1); UPDATE a_b SET m = 'happy'")
     eventually("the narrower type", lambda: read(node, "SELECT v FROM shop.a_b"), (postgres.sql("SELECT v FROM a_b"), ""))
 
@@ -285,12 +284,12 @@ DIFFERENCES = {
             "CREATE TABLE parent (id int PRIMARY KEY)",
         ],
         [
-            ("SELECT count(*) FROM {}t WHERE code = 'a'", "trailing spaces"),
-            ("SELECT id FROM {}t ORDER BY name LIMIT 1", "uses a collation"),
+            ("SELECT count(*) FROM {}t WHERE code = 'a'", None),
+            ("SELECT id FROM {}t ORDER BY name LIMIT 1", None),
             ("SELECT id FROM {}t ORDER BY lower(name) LIMIT 1", None),
-            ("SELECT id FROM {}t ORDER BY coalesce(name, '') || '!' LIMIT 1", "uses a collation"),
-            ("SELECT string_agg(plain, ',' ORDER BY substring(name, 1, 1)) FROM {}t", "uses a collation"),
-            ("SELECT min(x) FROM (SELECT CASE WHEN id > 0 THEN name END AS x FROM {}t) s", "uses a collation"),
+            ("SELECT id FROM {}t ORDER BY coalesce(name, '') || '!' LIMIT 1", None),
+            ("SELECT string_agg(plain, ',' ORDER BY substring(name, 1, 1)) FROM {}t", None),
+            ("SELECT min(x) FROM (SELECT CASE WHEN id > 0 THEN name END AS x FROM {}t) s", None),
             ("SELECT max(length(name)) FROM {}t", None),
             ("SELECT count(DISTINCT name) FROM {}t", None),
             ("SELECT id FROM {}t ORDER BY plain LIMIT 1", None),
@@ -304,12 +303,12 @@ DIFFERENCES = {
             "INSERT IGNORE INTO t VALUES (1, 'a', 'a', '0000-00-00'), (2, 'A', 'A', '2026-01-31')",
         ],
         [
-            ("SELECT count(*) FROM {}t WHERE code = 'a'", "ignores case"),
-            ("SELECT count(DISTINCT code) FROM {}t", "ignores case"),
-            ("SELECT count(*) FROM (SELECT code FROM {0}t UNION SELECT code FROM {0}t) u", "ignores case"),
-            ("SELECT count(*) FROM {0}t a JOIN {0}t b USING (code)", "ignores case"),
-            ("SELECT count(DISTINCT concat(code, '!')) FROM {}t", "ignores case"),
-            ("SELECT count(nullif(code, 'a')) FROM {}t", "ignores case"),
+            ("SELECT count(*) FROM {}t WHERE code = 'a'", None),
+            ("SELECT count(DISTINCT code) FROM {}t", None),
+            ("SELECT count(*) FROM (SELECT code FROM {0}t UNION SELECT code FROM {0}t) u", None),
+            ("SELECT count(*) FROM {0}t a JOIN {0}t b USING (code)", None),
+            ("SELECT count(DISTINCT concat(code, '!')) FROM {}t", None),
+            ("SELECT count(nullif(code, 'a')) FROM {}t", None),
             ("SELECT count(DISTINCT lower(rtrim(code))) FROM {}t", None),
             ("SELECT count(DISTINCT plain) FROM {}t", None),
             ("SELECT count(lost) FROM {}t", "can't hold"),
@@ -329,9 +328,7 @@ def test_a_query_equals_the_database_or_says_why_not(request, node, kind):
         rows, warnings = query(node, text.format("shop."))
         assert (rows == [tuple(row) for row in server.sql(text.format(""))]) == (cause is None), text
         assert cause in warnings if cause else not warnings, text
-    assert 'labels compares column "code"' in query(node, "SELECT sum(n) FROM labels")[1]
-    node.sql("CREATE TABLE declared (id BIGINT PRIMARY KEY, code TEXT) WITH (topic = 'shop.t', format = 'debezium')")
-    assert 'compares column "code" of declared' in query(node, "SELECT DISTINCT code FROM declared")[1]
+    assert query(node, "SELECT count(*) FROM labels") == ([tuple(server.sql("SELECT count(DISTINCT code) FROM t")[0])], "")
     if kind == "postgres":
         assert query(node, "SELECT * FROM shop.parent") == ([], "")
         server.sql("CREATE TABLE child () INHERITS (parent)")

@@ -11,14 +11,15 @@
 //! | integer < 0 | `7F` - length, then the last bytes of its two's complement |
 //! | DOUBLE | `01`, then 8 bytes |
 //! | TEXT | `01`, then the text with `00` as `00 FF`, then `00 01` |
+//! | INTERVAL | three integers: its length in nanoseconds, its months and its days |
 //! | ARRAY, ROW, MAP | the bytes of all its parts, written like a TEXT |
 //!
-//! Dates, timestamps and decimals are integers. Their unit and scale belong to the column.
+//! Dates, times, timestamps and decimals are integers. Their unit and scale belong to the column.
 
 mod read;
 mod write;
 
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, IntervalUnit, TimeUnit};
 
 pub use read::{ColumnReader, read_integer, read_time};
 pub use write::{RowWriter, with_time, write_double, write_integer, write_null};
@@ -50,6 +51,7 @@ pub enum ColumnEncoding {
     Decimal,
     Double,
     Text,
+    Interval,
     Nested,
 }
 
@@ -65,7 +67,9 @@ impl ColumnEncoding {
             | DataType::Int64
             | DataType::Date32
             | DataType::Timestamp(_, None)
+            | DataType::Time64(TimeUnit::Microsecond)
             | DataType::Duration(_) => Self::Integer,
+            DataType::Interval(IntervalUnit::MonthDayNano) => Self::Interval,
             DataType::UInt8 | DataType::UInt16 | DataType::UInt32 | DataType::UInt64 => {
                 Self::Unsigned
             }
@@ -90,11 +94,16 @@ impl ColumnEncoding {
             Self::Boolean => DataType::Boolean,
             Self::Integer => DataType::Int64,
             Self::Unsigned => DataType::UInt64,
-            Self::Decimal | Self::Nested => data_type.clone(),
+            Self::Decimal | Self::Interval | Self::Nested => data_type.clone(),
             Self::Double => DataType::Float64,
             Self::Text => DataType::Utf8,
         }
     }
+}
+
+/// The nanoseconds in these months and days, if each month has 30.
+fn nanoseconds(months: i128, days: i128) -> i128 {
+    (months * 30 + days) * i128::from(crate::limits::DAY) * 1000
 }
 
 /// The state has bytes that no version of this codec writes.

@@ -3,14 +3,18 @@
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, StringArray, StringBuilder};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::{
-    DataType, Decimal128Type, Int32Type, Int64Type, TimeUnit, TimestampMicrosecondType,
+    DataType, Date32Type, Decimal128Type, Int32Type, Int64Type, IntervalMonthDayNanoType,
+    IntervalUnit, Time64MicrosecondType, Time64NanosecondType, TimeUnit, TimestampMicrosecondType,
 };
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use jiff::tz::Offset;
 use mainstem_schema::scanner::plain_length;
 
-use crate::limits::ROW_BYTES_MAX;
+use crate::limits::{DAY, ROW_BYTES_MAX};
+use crate::scalar::TIMES;
+use crate::scalar::calendar::iso_date;
+use crate::scalar::interval::{clock_text, interval_text};
 use crate::shape::{elements, map_parts};
 
 /// RFC 3339 in UTC.
@@ -19,6 +23,7 @@ const TIMESTAMP: &str = "%Y-%m-%dT%H:%M:%S%.fZ";
 struct Column<'a> {
     /// As in a JSON object: `"name":`.
     name: String,
+    values: &'a ArrayRef,
     formatter: ArrayFormatter<'a>,
     data_type: &'a DataType,
     nulls: Option<&'a NullBuffer>,
@@ -92,8 +97,42 @@ impl<'a> Cells<'a> {
     }
 }
 
-/// Converts an ARRAY, ROW or MAP to TEXT with its JSON. Other columns stay as they are.
-pub fn nested_as_json(values: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+/// The text of a value that Arrow writes in another way than PostgreSQL reads it, or not at all.
+pub fn time_text(values: &dyn Array, row: usize) -> Option<String> {
+    match values.data_type() {
+        DataType::Interval(IntervalUnit::MonthDayNano) => {
+            let it = values.as_primitive::<IntervalMonthDayNanoType>().value(row);
+            Some(interval_text(it.months, it.days, it.nanoseconds / 1000))
+        }
+        DataType::Time64(TimeUnit::Microsecond) => Some(clock_text(
+            values.as_primitive::<Time64MicrosecondType>().value(row),
+        )),
+        DataType::Time64(_) => Some(clock_text(
+            values.as_primitive::<Time64NanosecondType>().value(row) / 1000,
+        )),
+        DataType::Date32 => {
+            let days = i64::from(values.as_primitive::<Date32Type>().value(row));
+            (!TIMES.contains(&days.saturating_mul(DAY))).then(|| iso_date(days, ""))
+        }
+        DataType::Timestamp(TimeUnit::Microsecond, _) => {
+            let micros = values.as_primitive::<TimestampMicrosecondType>().value(row);
+            (!TIMES.contains(&micros)).then(|| {
+                let clock = clock_text(micros.rem_euclid(DAY));
+                iso_date(micros.div_euclid(DAY), &format!("T{clock}Z"))
+            })
+        }
+        _ => None,
+    }
+}
+
+/// Converts a TIME or an INTERVAL to its text, and an ARRAY, ROW or MAP to its JSON. Other columns stay as they are.
+pub fn flattened(values: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    if let DataType::Time64(_) | DataType::Interval(IntervalUnit::MonthDayNano) = values.data_type()
+    {
+        let text = |row: usize| time_text(values, row).filter(|_| values.is_valid(row));
+        let texts: StringArray = (0..values.len()).map(text).collect();
+        return Ok(std::sync::Arc::new(texts));
+    }
     let mut all = 0;
     let count = |bytes: usize| {
         all += bytes;
@@ -149,6 +188,7 @@ impl<'a> Column<'a> {
         };
         Ok(Self {
             name,
+            values,
             formatter: ArrayFormatter::try_new(values, OPTIONS)?,
             data_type: values.data_type(),
             nulls: values.nulls(),
@@ -165,7 +205,8 @@ impl<'a> Column<'a> {
 
     fn text(&self, row: usize) -> Result<String, ArrowError> {
         if self.parts.is_empty() || self.is_null(row) {
-            return self.formatter.value(row).try_to_string();
+            let own = time_text(self.values, row).filter(|_| !self.is_null(row));
+            return own.map_or_else(|| self.formatter.value(row).try_to_string(), Ok);
         }
         let mut json = String::new();
         self.write_nested(row, &mut json)?;
@@ -207,6 +248,10 @@ impl<'a> Column<'a> {
         } else if self.typed.write(row, out).is_none() {
             if !self.parts.is_empty() {
                 return self.write_nested(row, out);
+            }
+            if let Some(time) = time_text(self.values, row) {
+                text(&time, out);
+                return Ok(());
             }
             let start = out.len();
             self.formatter.value(row).write(out)?;

@@ -20,7 +20,7 @@ use crate::scalar::time;
 use crate::scalar::value::Scalar;
 use crate::schema::{ColumnType, SYSTEM_COLUMNS, identifier};
 use crate::spelling::{DateOrder, ValueFormat};
-pub use growth::{grow, grow_to, rounded};
+pub use growth::{grow, grow_for_number, grow_to, rounded};
 pub use value::InferredType;
 pub use value::decimal;
 use value::narrowest;
@@ -228,6 +228,14 @@ impl Found {
         }
         if text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false") {
             return Some(ColumnType::Boolean);
+        }
+        // A workbook's reader writes a duration as `PT90S`.
+        let seconds = text.trim_start_matches('-').strip_prefix("PT");
+        if seconds
+            .and_then(|it| it.strip_suffix('S'))
+            .is_some_and(is_number)
+        {
+            return Some(ColumnType::Interval);
         }
         (is_number(text) && !is_long_integer(text))
             .then(|| narrowest(&Scalar::Number(text.into())))?

@@ -3,6 +3,7 @@
 //! Every record passes through this crate, so it is optimised. It knows no statement and no plan.
 
 pub mod codec;
+pub mod description;
 pub mod encode;
 pub mod guess;
 pub mod json;

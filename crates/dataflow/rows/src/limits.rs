@@ -19,3 +19,7 @@ pub const GUESSED_FIELDS_MAX: usize = 64;
 pub const NULL_MARKS_MAX: usize = 8;
 /// A survey as the property of a topic. Kafka's metadata holds no longer value.
 pub const SURVEY_BYTES_MAX: usize = 32_000;
+/// Levels of arrays and objects in a JSONB value that is parsed.
+pub const JSON_DEPTH_MAX: usize = 200;
+/// The exponent, and the length, of a number that is written with one. A few bytes must not become millions of zeros.
+pub const NUMERIC_EXPONENT_MAX: u64 = 1000;

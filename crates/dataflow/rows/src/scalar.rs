@@ -1,8 +1,13 @@
 //! Single values: how they are read from text, and how they go into and out of columns. The decoder and the functions share them.
 
+pub mod calendar;
 pub(crate) mod column;
+pub mod domain;
+pub mod interval;
+pub mod jsonb;
 pub mod loops;
 pub mod number;
+pub mod numeric;
 pub mod time;
 pub mod value;
 

@@ -1,6 +1,8 @@
 //! The columns of a topic's rows: the declared ones, then the system columns that every source has.
 
+mod collation;
 mod column_type;
+mod domain;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,8 +12,10 @@ use mainstem_schema::SchemaType;
 use serde::{Deserialize, Serialize};
 
 use crate::spelling::ValueFormat;
+pub use collation::{Collation, Strength, Weights};
 pub use column_type::ColumnType;
 pub use column_type::{TypeError, storage_type, type_name};
+pub use domain::Domain;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Column {
@@ -277,7 +281,7 @@ impl TopicSchema {
             let key = rows.closed.as_ref().map_or(&rows.primary_key, |it| &it.key);
             let columns = key.iter().filter_map(|at| rows.columns.get(*at));
             columns
-                .map(|it| (it.name.clone(), it.column_type.clone()))
+                .map(|it| (it.name.clone(), it.column_type.as_read().clone()))
                 .collect()
         };
         let mut changed = self.changed_types(new);

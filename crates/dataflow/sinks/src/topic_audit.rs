@@ -131,7 +131,10 @@ impl TopicAudit {
                     .schema()
                     .field_with_name(field.name())?
                     .data_type();
-                columns.push((field.name(), arrow_cast::cast(column, stored)?));
+                columns.push((
+                    field.name(),
+                    mainstem_rows::scalar::calendar::cast_in_utc(column, stored)?,
+                ));
             }
             // A history has a row for a deletion.
             let is_deleted = |row| !lake.copy.id_columns.is_empty() && changes.deleted.value(row);

@@ -6,6 +6,7 @@
 mod function;
 mod json;
 mod json_syntax;
+mod jsonb;
 mod memo;
 mod pattern;
 mod postgres;
@@ -26,7 +27,8 @@ use mainstem_rows::schema::ColumnType;
 use crate::limits::SPLIT_PARTS_MAX;
 use crate::memory;
 pub use function::called;
-pub(crate) use function::{functions, gives_nested};
+pub(crate) use function::{functions, gives_nested, named};
+pub(crate) use jsonb::{gives_jsonb, parsed_json};
 pub use memo::ParseCache;
 pub(crate) use syntax::respell;
 pub(crate) use times::add_months;
@@ -110,6 +112,7 @@ fn all() -> impl Iterator<Item = &'static Builtin> {
         text::ALL,
         regexes::ALL,
         json::ALL,
+        jsonb::ALL,
         urls::ALL,
         postgres::ALL,
     ]

@@ -8,7 +8,7 @@ use datafusion::arrow::datatypes::{Field, Schema};
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result};
 use datafusion::datasource::empty::EmptyTable;
-use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Volatility, cast};
+use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Volatility};
 use datafusion::prelude::SessionContext;
 use mainstem_rows::schema::{
     Column, ColumnType, PROCESSING_TIME, TopicSchema, storage_type, type_name,
@@ -17,9 +17,10 @@ use mainstem_syntax::error::{SqlError, refusal};
 use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Computed, Parsed, generated, parse_with};
 
+use crate::meaning::{declare_domains, stored_as};
 use crate::memory;
 use crate::now::run_now;
-use crate::planner::{frame, planner};
+use crate::planner::{frame_in, planner};
 use crate::tree::Tree;
 
 const TABLE: &str = "record";
@@ -28,6 +29,8 @@ const TABLE: &str = "record";
 pub struct ColumnScope {
     context: SessionContext,
     fields: Vec<Field>,
+    /// The same without the system columns.
+    columns: Vec<Column>,
 }
 
 /// An optimized expression.
@@ -75,6 +78,7 @@ impl ColumnScope {
         let fields = stored.fields().iter();
         Self {
             context: planner(),
+            columns: topic.stored_columns().cloned().collect(),
             fields: fields
                 .map(|it| Field::clone(it).with_nullable(true))
                 .collect(),
@@ -96,11 +100,14 @@ impl ColumnScope {
         // The text can end with a comment.
         let query =
             generated(&format!("SELECT {text}\nAS \"$value\" FROM {TABLE}")).map_err(refusal)?;
-        let (state, plan) = run_now(frame(&self.context, &query))?.into_parts();
+        declare_domains(&self.context, [(TABLE, &self.columns[..])]);
+        let planned = run_now(frame_in(&self.context, &query, None))?;
+        let (state, plan) = planned.frame.into_parts();
         check(&over_table(&plan, 0)?)?;
         let expr = over_table(&memory::optimize(&state, &plan)?, 0)?;
-        let expr = match storage_type(&expr.get_type(&input)?) {
-            Some(stored) => cast(expr, stored),
+        let own = expr.get_type(&input)?;
+        let expr = match storage_type(&own) {
+            Some(stored) => stored_as(expr, &own, stored),
             None => expr,
         };
         let found = expr.get_type(&input)?;
@@ -111,6 +118,12 @@ impl ColumnScope {
             ));
             return Err(refusal(error.hint("CAST it to another type")));
         };
+        let column_type = ColumnType::of_label(planned.result.field(0)).unwrap_or(column_type);
+        self.columns.push(Column {
+            name: name.to_owned(),
+            column_type: column_type.clone(),
+            nullable: true,
+        });
         self.fields
             .push(Field::new(name, column_type.arrow(), true));
         Ok(Planned {

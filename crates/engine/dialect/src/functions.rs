@@ -37,6 +37,7 @@ pub(crate) fn offered() -> SessionStateBuilder {
         .with_expr_planners(vec![
             Arc::new(crate::meaning::Operators),
             Arc::new(nested::Accessor),
+            Arc::new(crate::meaning::TextOperators),
             Arc::new(core::planner::CoreFunctionPlanner::default()),
             Arc::new(datetime::planner::DatetimeFunctionPlanner),
             Arc::new(unicode::planner::UnicodeFunctionPlanner),

@@ -14,7 +14,7 @@ use datafusion::common::{DFSchema, Result, ScalarValue, exec_err};
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
 use datafusion::logical_expr::{
-    ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TypeSignature,
+    ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TypeSignature,
     Volatility,
 };
 use datafusion::prelude::SessionContext;
@@ -30,6 +30,11 @@ pub(crate) fn install(context: &mut SessionContext) -> Result<()> {
         json: Arc::new(ScalarUDF::new_from_impl(Part::new("json_part", false))),
         text: Arc::new(ScalarUDF::new_from_impl(Part::new("json_text", true))),
     }))
+}
+
+/// `json -> place`
+pub(crate) fn part(json: Expr, place: Expr) -> Expr {
+    ScalarUDF::new_from_impl(Part::new("json_part", false)).call(vec![json, place])
 }
 
 #[derive(Debug)]

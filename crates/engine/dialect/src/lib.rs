@@ -2,6 +2,7 @@
 //!
 //! It sees batches and plans, and never a record or a cluster.
 
+mod array_literal;
 pub mod builtin;
 pub mod computed;
 mod exact;

@@ -63,3 +63,7 @@ pub const TIME_PATTERN_BYTES_MAX: usize = 256;
 pub const COMPILED_REGEX_BYTES_MAX: usize = 1024 * 1024;
 /// Operators of a chain over DOUBLE values that each get a call of `normal`. A lower number would change the plans of stored views.
 pub const NESTED_OPERATORS_MAX: usize = 32;
+/// The digits of a BIGNUMERIC in arithmetic, whose cost is quadratic.
+pub const NUMERIC_DIGITS_MAX: usize = 10_000;
+/// The product of the lengths of both sides, for one call of an operator of JSON that searches.
+pub const CALL_COMPARISONS_MAX: usize = 1 << 33;

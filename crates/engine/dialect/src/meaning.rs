@@ -9,10 +9,12 @@ mod choices;
 mod coercion;
 mod conditions;
 pub mod digits;
+mod domains;
 mod doubles;
 mod filters;
 mod formula;
 mod ignored;
+pub(crate) mod interval_totals;
 mod intervals;
 mod kernel;
 mod lateral;
@@ -24,6 +26,7 @@ mod regexes;
 mod relations;
 mod rewrite;
 mod rows;
+mod runnable;
 mod series;
 mod shifts;
 mod spellings;
@@ -43,7 +46,7 @@ use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
 
 use datafusion::arrow::array::timezone::Tz;
-use datafusion::arrow::datatypes::DataType;
+use datafusion::arrow::datatypes::{DataType, Field, Schema};
 use datafusion::common::Result;
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
@@ -59,9 +62,11 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use aliases::ColumnAliases;
 pub use average::is_rounded;
+pub(crate) use domains::TextOperators;
+pub use domains::{ResultTypes, declare_domains, mark_domains, representatives};
 pub use doubles::NORMAL;
 pub(crate) use filters::physical_rules;
-pub use intervals::respelled_length;
+pub use intervals::{durations_in_days, respelled_length, stored_as};
 pub use kernel::Kernel;
 pub(crate) use operators::Operators;
 pub use precedence::regroup_all;
@@ -92,15 +97,28 @@ pub struct AnalysedPlan {
     /// The plan with the expressions as the user wrote them.
     pub written: LogicalPlan,
     pub plan: LogicalPlan,
+    pub types: ResultTypes,
     /// True if ordinary values can give another result than with [`Edition::DataFusion`].
     pub is_corrected: bool,
     /// Where the query ignores the time zone of its session, or mixes unrelated types.
     pub warnings: Vec<String>,
 }
 
+impl AnalysedPlan {
+    /// The columns of the result, each with [the label](mainstem_rows::schema::ColumnType::label) of its domain.
+    pub fn result(&self) -> Schema {
+        let fields = self.plan.schema().fields().iter().zip(&self.types);
+        Schema::new(Vec::from_iter(fields.map(|(field, own)| match own {
+            Some(own) => own.label(Field::clone(field)),
+            None => Field::clone(field),
+        })))
+    }
+}
+
 /// Adds the functions that DataFusion lacks.
 pub(crate) fn install(context: &SessionContext) {
     choices::install(context);
+    domains::install(context);
     zones::install(context);
     context.register_udf(doubles::sign());
     context.register_udf(text::TypeName.function(1, DataType::Utf8));
@@ -164,9 +182,10 @@ async fn plan_once(
     let written = written.map_err(|error| with_written_call(error, query))?;
     cast_names::check_groups(&written)?;
     let written = lateral::rank(crate::window::lower(state, written)?)?;
+    let (plan, types) = domains::correct(state, written.clone(), zone.is_some())?;
     let (plan, mut warnings) = match zone {
-        Some(zone) => zoned::correct(written.clone(), zone)?,
-        None => (written.clone(), Vec::new()),
+        Some(zone) => zoned::correct(plan, zone)?,
+        None => (plan, Vec::new()),
     };
     let (plan, is_rewritten) = match edition {
         Edition::DataFusion => (plan, false),
@@ -175,6 +194,7 @@ async fn plan_once(
     Ok(AnalysedPlan {
         written,
         plan,
+        types,
         is_corrected: is_respelled || is_rewritten,
         warnings,
     })

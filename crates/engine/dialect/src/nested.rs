@@ -4,16 +4,15 @@ mod access;
 mod built;
 mod kernels;
 mod lists;
-mod literal;
 mod operation;
 mod syntax;
 mod unnest;
 
+pub use crate::array_literal::array_elements;
 pub use access::field_of_row;
 pub(crate) use access::{Accessor, correct_cast};
 pub(crate) use lists::parsed;
-pub use literal::array_elements;
-pub(crate) use operation::functions;
+pub(crate) use operation::{functions, is_subscript, quantified_operator};
 pub use syntax::prepare;
 pub(crate) use unnest::Unnester;
 pub use unnest::{POSITION, reveal_keys};

@@ -3,6 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use datafusion::arrow::array::timezone::Tz;
+use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::{
     CatalogProvider, CatalogProviderList, MemoryCatalogProvider, MemoryCatalogProviderList,
     MemorySchemaProvider,
@@ -45,6 +46,7 @@ pub fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
     let mut context = SessionContext::new_with_state(state.build());
     meaning::install(&context);
     exact::install(&context);
+    meaning::interval_totals::install(&context);
     time_pattern::install(&context);
     memory::install(&context);
     hash::install(&context);
@@ -89,19 +91,32 @@ pub fn planner_for_query() -> Result<SessionContext> {
 
 /// Plans a query over the tables of a context. It computes in UTC.
 pub async fn frame(context: &SessionContext, query: &ast::Query) -> Result<DataFrame> {
-    Ok(frame_in(context, query, None).await?.0)
+    Ok(frame_in(context, query, None).await?.frame)
 }
 
-/// The same in the time zone of a session. Also returns [`meaning::AnalysedPlan::warnings`].
+/// A query that is ready to run.
+pub struct PlannedQuery {
+    pub frame: DataFrame,
+    /// See [`meaning::AnalysedPlan::result`].
+    pub result: SchemaRef,
+    /// See [`meaning::AnalysedPlan::warnings`].
+    pub warnings: Vec<String>,
+}
+
+/// The same in the time zone of a session.
 pub async fn frame_in(
     context: &SessionContext,
     query: &ast::Query,
     zone: Option<Tz>,
-) -> Result<(DataFrame, Vec<String>)> {
+) -> Result<PlannedQuery> {
     let state = context.state();
     let meant = meaning::guarded(meaning::plan_in(&state, query, Edition::PostgreSql, zone));
     let meant = meant.await.map_err(refusal)??;
-    Ok((frame_of(state, meant.plan)?, meant.warnings))
+    Ok(PlannedQuery {
+        result: Arc::new(meant.result()),
+        frame: frame_of(state, meant.plan)?,
+        warnings: meant.warnings,
+    })
 }
 
 /// `SELECT ... INTO` plans a table in memory, which no pool would limit.

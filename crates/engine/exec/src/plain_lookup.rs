@@ -52,6 +52,12 @@ impl Constant {
             ColumnType::Text => {
                 return Some(Arc::new(StringArray::from(vec![self.text.as_deref()?])));
             }
+            ColumnType::Domain(domain)
+                if *domain.base() == ColumnType::Text && !domain.has_loose_equality() =>
+            {
+                let text = domain.canonical(self.text.as_deref()?.into())?;
+                return Some(Arc::new(StringArray::from(vec![&*text])));
+            }
             ColumnType::Int => self.integer.filter(|it| i32::try_from(*it).is_ok())?,
             ColumnType::BigInt => self.integer?,
             _ => return None,
@@ -168,7 +174,11 @@ impl PlainLookup {
                 row[at].data_type().clone(),
                 schema.columns[at].nullable,
             );
-            (field, row[at].clone())
+            let own = &schema.columns[at].column_type;
+            match *own == own.base() {
+                true => (field, row[at].clone()),
+                false => (own.label(field), row[at].clone()),
+            }
         });
         let (fields, columns): (Vec<_>, Vec<_>) = columns.unzip();
         let batch = RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).ok()?;

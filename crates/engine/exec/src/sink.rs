@@ -22,7 +22,6 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use datafusion::arrow::array::RecordBatch;
-use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, Field, Schema};
 use datafusion::arrow::error::ArrowError;
 use mainstem_access::Permissions;
@@ -45,7 +44,8 @@ use self::server::Server;
 use crate::grants::job_grants;
 use crate::secret::{Reference, SecretUrl};
 use futures::future::LocalBoxFuture;
-use mainstem_rows::schema::{ColumnType, TopicSchema};
+use mainstem_rows::scalar::calendar::cast_in_utc;
+use mainstem_rows::schema::{ColumnType, Domain, TopicSchema};
 use mainstem_views::decode::{RowDecoder, SchemaWidening};
 
 /// Where a job writes.
@@ -232,7 +232,7 @@ impl SinkJob {
             topic_id,
             upstream: self.upstream.clone(),
             narrower: narrower
-                .map(|(name, it)| (name.clone(), it.flat().arrow()))
+                .map(|(name, it)| (name.clone(), it.flat().portable().arrow()))
                 .collect(),
         }
     }
@@ -283,7 +283,7 @@ impl SinkJob {
     fn layout(&self) -> RowLayout {
         let mut flat = self.from.clone();
         for column in &mut flat.columns {
-            column.column_type = column.column_type.flat();
+            column.column_type = column.column_type.flat().portable();
         }
         let all = flat.arrow();
         let count = match self.is_history {
@@ -291,14 +291,20 @@ impl SinkJob {
             false => self.from.columns.len(),
         };
         let fields = all.fields().iter().take(count);
-        let fields = fields.map(|field| {
+        let fields = fields.enumerate().map(|(at, field)| {
+            let own = self.from.columns.get(at).map(|it| &it.column_type);
+            let is_local = own == Some(&Domain::LocalTimestamp.into());
             let data_type = match field.data_type() {
-                DataType::Timestamp(unit, _) if self.has_zoned_times => {
+                DataType::Timestamp(unit, _) if self.has_zoned_times && !is_local => {
                     DataType::Timestamp(*unit, Some("+00:00".into()))
                 }
                 other => other.clone(),
             };
-            Field::new(field.name(), data_type, true)
+            let field = Field::new(field.name(), data_type, true);
+            match own.filter(|it| !it.is_nested() && self.has_database_server()) {
+                Some(own) if *own != own.portable() => own.label(field),
+                _ => field,
+            }
         });
         RowLayout {
             schema: Arc::new(Schema::new(fields.collect::<Vec<_>>())),
@@ -363,10 +369,11 @@ impl SinkJob {
         decoder
     }
 
-    /// The rows to copy. A key of a database has no nulls, so rows without one are dead letters.
+    /// The rows to copy. Only a database holds a NULL in a key, so such rows are dead letters elsewhere.
     fn rows(&self) -> TopicSchema {
         let mut rows = self.from.clone();
-        if !self.is_history {
+        let is_database = matches!(self.target, Target::Sqlite { .. } | Target::Server { .. });
+        if !self.is_history && !is_database {
             for at in &rows.primary_key {
                 if let Some(column) = rows.columns.get_mut(*at) {
                     column.nullable = false;
@@ -380,8 +387,8 @@ impl SinkJob {
         let schema = self.layout().schema;
         let mut columns = Vec::new();
         for (values, field) in changes.rows.columns().iter().zip(schema.fields()) {
-            columns.push(cast(
-                &mainstem_rows::encode::nested_as_json(values)?,
+            columns.push(cast_in_utc(
+                &mainstem_rows::encode::flattened(values)?,
                 field.data_type(),
             )?);
         }

@@ -56,6 +56,10 @@ impl Dialect for Mainstem {
         })
     }
 
+    fn get_next_precedence(&self, parser: &Parser) -> Option<Result<u8, ParserError>> {
+        is_question(parser).then(|| Ok(self.prec_value(Precedence::PgOther)))
+    }
+
     /// `user` is a usual name of a field. The generic dialect reads it as a function.
     fn parse_prefix(&self, parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
         let calls = |name: &str| {
@@ -96,6 +100,14 @@ impl Dialect for Mainstem {
         {
             return Some(Ok(cast_of(CastKind::DoubleColon, (**expr).clone(), array)));
         }
+        if let Some(op) = key_test(parser) {
+            let right = parser.parse_subexpr(precedence);
+            return Some(right.map(|right| Expr::BinaryOp {
+                left: Box::new(left.clone()),
+                op,
+                right: Box::new(right),
+            }));
+        }
         parser.consume_token(&Token::Sharp).then(|| {
             Ok(Expr::BinaryOp {
                 left: Box::new(left.clone()),
@@ -127,6 +139,23 @@ impl Dialect for Mainstem {
         supports_window_clause_named_window_reference,
         supports_window_function_null_treatment_arg,
     );
+}
+
+/// The tokenizer takes a question mark for a parameter, which can't follow a value.
+fn is_question(parser: &Parser) -> bool {
+    matches!(&parser.peek_token_ref().token, Token::Placeholder(it) if it == "?")
+}
+
+/// Takes `?`, `?|` or `?&`, which test the keys of JSON.
+fn key_test(parser: &mut Parser) -> Option<BinaryOperator> {
+    is_question(parser).then(|| {
+        parser.advance_token();
+        match () {
+            () if parser.consume_token(&Token::Pipe) => BinaryOperator::QuestionPipe,
+            () if parser.consume_token(&Token::Ampersand) => BinaryOperator::QuestionAnd,
+            () => BinaryOperator::Question,
+        }
+    })
 }
 
 /// Continues after `CAST(`.

@@ -30,3 +30,5 @@ pub const CALLED_PARTS_MAX: usize = 10 * QUERY_PARTS_MAX;
 pub const CALLS_NESTED_MAX: usize = 16;
 /// Columns that the error of a cast names.
 pub const CAST_COLUMNS_MAX: usize = 3;
+/// The `n` of `CHAR(n)`, as in PostgreSQL.
+pub const CHAR_LENGTH_MAX: u32 = 10_485_760;

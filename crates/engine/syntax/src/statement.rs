@@ -21,6 +21,7 @@ mod service;
 mod size;
 mod system_time;
 mod type_names;
+mod untyped;
 mod watermark;
 mod windows;
 mod writes;
@@ -34,7 +35,9 @@ use crate::dialect::Mainstem;
 use crate::error::{ErrorClass, SqlError, TextSpan};
 pub use crate::expressions::{arguments_of, call, cast, constant, take};
 pub use capitals::fold_capitals;
-pub use columns::{enclose, hide_system_columns, names_column, names_system_column, with_names};
+pub use columns::{
+    enclose, hide_system_columns, named_columns, names_column, names_system_column, with_names,
+};
 use computed::AddColumns;
 pub use computed::Computed;
 pub use connector::SERVERS_OPTION;
@@ -51,7 +54,8 @@ pub use postgres::parse_postgres;
 pub use relations::{SCHEMAS, relations};
 pub use renaming::{with_column, with_default_option, with_input, with_name};
 pub use service::{FunctionService, locate_calls};
-pub use type_names::meaning as type_meaning;
+pub use type_names::{cast_domain, collation, meaning as type_meaning};
+pub use untyped::{JSONB_BUILDERS, with_column_types, without_domains};
 pub use watermark::{WatermarkClause, span};
 pub use windows::{Emit, WindowCall};
 pub use writes::generated;

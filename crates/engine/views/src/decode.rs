@@ -5,6 +5,7 @@ mod cause;
 mod computer;
 mod csv;
 mod debezium;
+mod description;
 mod direct;
 mod envelope;
 mod field;
@@ -42,13 +43,11 @@ pub use block::{Block, BlockInput, Findings};
 pub use cause::DecodeErrorCause;
 use computer::Computer;
 pub use csv::split as csv_fields;
+pub use description::{DescribedTable, described};
 use direct::{Direct, Layout};
 use envelope::InlineSchemas;
 pub use growth::{SchemaWidening, guessed_row, widen};
-pub use guess::{
-    DescribedTable, UNCONSTRAINED_NUMERIC, described, guess_changes, guess_rows, is_change_event,
-    key_fields,
-};
+pub use guess::{UNCONSTRAINED_NUMERIC, guess_changes, guess_rows, is_change_event, key_fields};
 use keys::Follower;
 pub use keys::names as key_names;
 use logical_type::LogicalType;
@@ -200,19 +199,6 @@ impl RowDecoder {
         read.extend(used.chain(&self.schema.primary_key).chain(&time));
         let all = 0..self.schema.columns.len();
         self.unused = all.filter(|at| !read.contains(at)).collect();
-    }
-
-    /// The TEXT columns that the schema of the newest row calls decimals.
-    pub fn decimals_as_text(&self) -> Vec<String> {
-        let columns = self.schema.columns.iter().zip(self.doubts.newest());
-        let found = columns.filter(|(column, origin)| {
-            column.column_type == ColumnType::Text
-                && matches!(
-                    origin.meaning,
-                    Some(LogicalType::Decimal(_) | LogicalType::VariableDecimal)
-                )
-        });
-        found.map(|(column, _)| column.name.clone()).collect()
     }
 
     /// True if a number has filled this column, or a part of it, as TEXT.

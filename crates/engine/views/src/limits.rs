@@ -70,3 +70,5 @@ pub const TRUNCATED_ROWS: (usize, usize) = (4096, 1024 * 1024);
 pub const UNREPLACED_MAX: usize = 100_000;
 /// A decoder learns another layout of JSON after so many records that didn't have the last one.
 pub const LAYOUT_MISSES: usize = 16;
+/// The longest bit string of a change event that gets its first zeros back. A short record must not become a huge value.
+pub(crate) const BITS_PADDED_MAX: u32 = 1 << 16;

@@ -503,6 +503,11 @@ fn sql_with_subqueries() {
 }
 
 #[test]
+fn sql_types() {
+    check("docs/sql/types.md", 0);
+}
+
+#[test]
 fn sql_with_nested_data() {
     check("docs/sql/nested.md", 0);
 }

@@ -82,9 +82,9 @@ fn the_types_of_postgresql_work_in_columns_and_casts() {
     node.run_with(&["produce", "o"], record);
     let script = "CREATE SOURCE o (n SMALLINT, t VARCHAR(2), at TIMESTAMPTZ);
         CREATE MATERIALIZED VIEW v AS SELECT n::DEC(6,1) AS n, CAST(t AS CHARACTER VARYING(2)) AS t, n::BPCHAR AS b,
-            UUID 'u' AS u, '{\"a\":1}'::JSONB ->> 'a' AS j, at::TIMESTAMP(2) WITH TIME ZONE AS at FROM o;
+            UUID 'A0EEBC999C0B4EF8BB6D6BB9BD380A11' AS u, '{\"a\":1}'::JSONB ->> 'a' AS j, at::TIMESTAMP(2) WITH TIME ZONE AS at FROM o;
         SELECT * FROM v";
-    let row = r#"{"n":70000.0,"t":"ab","b":"70000","u":"u","j":"1","at":"2026-01-31T12:00:00Z"}"#;
+    let row = r#"{"n":70000.0,"t":"ab","b":"70000","u":"a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11","j":"1","at":"2026-01-31T12:00:00Z"}"#;
     check(&node, script, &[row]);
 }
 

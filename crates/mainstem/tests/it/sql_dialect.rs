@@ -9,8 +9,7 @@ fn habits_from_other_databases_get_a_remedy() {
     let node = Node::start(dir.path());
     check(&node, "CREATE SOURCE o (id BIGINT, place TEXT)", &[]);
     for (statement, remedy) in [
-        ("CREATE SOURCE x (id NUMERIC(39))", "use DECIMAL(p,s)"),
-        ("CREATE SOURCE x (id NUMERIC(50))", "p <= 38, or TEXT"),
+        ("CREATE SOURCE x (id NUMERIC(3,5))", "use DECIMAL(p,s)"),
         ("CREATE SOURCE x (id INT DEFAULT 0)", "leave out DEFAULT"),
         ("SELECT * FROM information_schema.columns", "DESCRIBE name"),
         ("EXPLAIN SELECT * FROM pg_catalog.pg_class", "SHOW TABLES"),

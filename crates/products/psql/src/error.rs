@@ -80,8 +80,6 @@ pub(crate) enum PsqlError {
         "a text has a NUL character, which PostgreSQL's clients can't read; select replace(column, chr(0), '')"
     )]
     Nul,
-    #[error("a date or time is out of range")]
-    TimeRange,
     #[error("prepared statement \"{0}\" does not exist")]
     NoStatement(String),
     #[error("prepared statement \"{0}\" already exists")]
@@ -196,7 +194,6 @@ impl PsqlError {
             Self::ReadOnly => "25006",
             Self::Unsupported(_) | Self::ColumnsChanged | Self::NotUndone(_) => "0A000",
             Self::Encoding | Self::CopyEncoding(_) | Self::Nul => "22021",
-            Self::TimeRange => "22008",
             Self::NoStatement(_) => "26000",
             Self::StatementExists(_) => "42P05",
             Self::NoPortal(_) => "34000",

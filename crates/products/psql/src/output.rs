@@ -76,7 +76,7 @@ impl Output {
         check_limit("columns", schema.fields().len(), COLUMNS_MAX)?;
         let fields = schema.fields().iter().enumerate().map(|(at, field)| {
             let name = names::shown(field.name()).replace('\0', "\\0");
-            let sent = values::type_of(field.data_type());
+            let sent = values::type_of_field(field);
             let (size, modifier) = (values::size(&sent), values::modifier(field.data_type()));
             FieldDescription::new(
                 name,

@@ -5,7 +5,8 @@ pub(crate) mod read;
 pub(crate) mod time;
 pub(crate) mod write;
 
-use datafusion::arrow::datatypes::DataType;
+use datafusion::arrow::datatypes::{DataType, Field};
+use mainstem_sql::{ColumnType, Domain};
 use pgwire::api::Type;
 
 /// A type, its array, its name in SQL, and its size or -1.
@@ -39,6 +40,23 @@ static TYPES: [(Type, Type, &str, i16); 18] = [
     ),
     (Type::INTERVAL, Type::INTERVAL_ARRAY, "interval", 16),
 ];
+
+/// The type of a column of a result. The elements of an array have no domain.
+pub(crate) fn type_of_field(field: &Field) -> Type {
+    match ColumnType::of_label(field)
+        .as_ref()
+        .and_then(ColumnType::domain)
+    {
+        Some(Domain::Json) => Type::JSON,
+        Some(Domain::Jsonb) => Type::JSONB,
+        Some(Domain::Uuid) => Type::UUID,
+        Some(Domain::Bytea) => Type::BYTEA,
+        Some(Domain::Numeric) => Type::NUMERIC,
+        Some(Domain::Real) => Type::FLOAT4,
+        Some(Domain::LocalTimestamp) => Type::TIMESTAMP,
+        _ => type_of(field.data_type()),
+    }
+}
 
 pub(crate) fn type_of(data_type: &DataType) -> Type {
     match data_type {

@@ -31,6 +31,7 @@ pub use jobs::report::{JobReport, JobState, ReplacedInputs, TimeReport, replaced
 pub use jobs::watch::{JobWatch, WatchedJob};
 pub use jobs::worker::{Reports, SqlWorker, StateDisk, WorkerOptions};
 pub use mainstem_dialect::computed::parse;
+pub use mainstem_dialect::meaning::durations_in_days;
 pub use mainstem_dialect::memory::batch_bytes;
 pub use mainstem_dialect::nested::array_elements;
 pub use mainstem_dialect::tree;
@@ -43,7 +44,9 @@ pub use mainstem_exec::secret::{database_of, hide_passwords};
 pub use mainstem_exec::sink::Destination;
 pub use mainstem_jobs::{TopicWatch, background};
 pub use mainstem_plugin::{BadRecord, Guarantee};
-pub use mainstem_rows::encode::{Cells, nested_as_json};
+pub use mainstem_rows::encode::{Cells, flattened};
+pub use mainstem_rows::scalar::{calendar, domain as spelled, interval};
+pub use mainstem_rows::schema::Domain;
 pub use mainstem_rows::schema::{
     Column, ColumnType, Format, TimestampUnit, TopicSchema, identifier, named, quoted,
 };

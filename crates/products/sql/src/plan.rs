@@ -185,7 +185,7 @@ pub(crate) async fn plan(
     let plan = optimized(&context, &clocked::mark(&context, query), topics, edition).await;
     let names = || Vec::from_iter(topics.keys().map(String::as_str));
     let plan = plan.map_err(|error| explain(&error, &names()))?;
-    let doubt = plan.warnings.into_iter().next();
+    let (doubt, types) = (plan.warnings.into_iter().next(), plan.types);
     let (before, plan, is_corrected) = (plan.written, plan.plan, plan.is_corrected);
     check::check(&before, is_insert)?;
     if ttl.is_none() {
@@ -223,7 +223,7 @@ pub(crate) async fn plan(
     // A view's key can be null, such as the group of rows without a status.
     let mut never_null = primary_key.clone();
     never_null.retain(|at| result.columns[*at].is_null_free);
-    let columns = columns(result.plan.schema().as_arrow(), &never_null)?;
+    let columns = columns(result.plan.schema().as_arrow(), &types, &never_null)?;
     let is_source = result.growth.is_append_only && !result.growth.is_bounded;
     let result = walker.result(match follows {
         Some(_) if ticketed.ticket() == Some(columns.len()) => ticketed,
@@ -269,6 +269,7 @@ async fn optimized(
     let mut declared = mainstem_dialect::window::Declared::new(query, topics);
     declared.is_view = true;
     declared.install(context);
+    declare_domains(context, query, topics);
     let mut state = context.state();
     let mut query = Box::new(query.clone());
     if with_system_columns {
@@ -293,6 +294,17 @@ async fn optimized(
     let plan = memory::optimize(&state, &storable(meant.plan)?)?;
     let plan = mainstem_dialect::nested::reveal_keys(plan)?;
     Ok(AnalysedPlan { plan, ..meant })
+}
+
+/// Tells a planner the domains in the columns that a query reads.
+pub(crate) fn declare_domains(
+    context: &SessionContext,
+    query: &ast::Query,
+    topics: &BTreeMap<String, TopicSchema>,
+) {
+    let names = mainstem_syntax::statement::relations(query);
+    let used = names.iter().filter_map(|it| topics.get_key_value(&it.text));
+    meaning::declare_domains(context, used.map(|(name, it)| (&**name, &it.columns[..])));
 }
 
 /// The columns that a query can use. All can be null, because some joins leave rows out.

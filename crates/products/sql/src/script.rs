@@ -189,6 +189,7 @@ impl Script {
                 is_source: true,
                 is_dropped: false,
                 rebuilds: None,
+                has_exact_types: true,
             })
         };
         properties(&name.text, &source)?;

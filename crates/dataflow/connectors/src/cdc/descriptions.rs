@@ -1,7 +1,8 @@
 //! The descriptions of the captured tables, in the topic that `tables.topic` names. SQL reads them, so it knows a table without a row too.
 //!
 //! The key of a record is the table's topic. The value has the fields `key` and `row`. Both are null, and their schemas are those of the table.
-//! Each parameter of the value's schema is a remark on what the events don't show: its name is a kind and a column, such as `equality email`.
+//! Each parameter of the value's schema is a remark on what the events don't show: its name is a kind and a subject, such as `generated total`.
+//! There is one for [each column](mainstem_rows::description::DescribedColumn), and in PostgreSQL `id` has the oid of the table.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -9,6 +9,9 @@ use mainstem_stdx::text::hex;
 
 use super::envelope::{optional, required};
 
+/// The parameter of a text that stands for a value of this type. A copy in PostgreSQL gets the type back.
+pub const POSTGRES_TYPE: &str = "mainstem.postgres.type";
+
 pub fn debezium(kind: Kind, name: &str) -> Schema {
     Schema::logical(kind, &format!("io.debezium.{name}"))
 }

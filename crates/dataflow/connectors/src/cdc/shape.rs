@@ -68,6 +68,12 @@ impl Shape {
         })
     }
 
+    /// The schema of a field of its rows.
+    pub fn field(&self, name: &str) -> Option<&Schema> {
+        let found = self.row.fields().iter().find(|it| it.name == name);
+        found.map(|it| &*it.schema)
+    }
+
     /// Tells the table's readers that the field of a column can't hold one of its values.
     pub fn note_loss(&self, column: &str, loss: &str) {
         self.lost_values.note(&self.topic, column, loss);

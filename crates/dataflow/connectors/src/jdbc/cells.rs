@@ -4,6 +4,7 @@ use arrow_schema::{DataType, TimeUnit};
 use mainstem_plugin::{BadRecord, Kind, Schema, Value};
 use mainstem_sinks::{DatabaseDialect, DatabaseValue, Either};
 
+use crate::cdc::forms::POSTGRES_TYPE;
 use crate::columns::{self, LogicalType, TimeWarning, Typed};
 
 /// The widest exact number of MySQL.
@@ -17,6 +18,9 @@ pub(super) fn column_type(dialect: DatabaseDialect, typed: Typed<'_>) -> Option<
             ..Typed::NULL
         };
         return Some(column_type(dialect, item)? + "[]");
+    }
+    if let Some(own) = postgres_type(typed).filter(|_| dialect == DatabaseDialect::Postgres) {
+        return Some(own.to_owned());
     }
     let usual = || dialect.column_type(&columns::data_type(typed)?);
     let has_precision = |schema: &Schema| schema.parameter(columns::PRECISION).is_some();
@@ -73,6 +77,16 @@ pub(super) fn column_type(dialect: DatabaseDialect, typed: Typed<'_>) -> Option<
         }
         .to_owned(),
     })
+}
+
+/// Whoever writes the record chooses the name, so only known ones may get into a statement.
+fn postgres_type(typed: Typed<'_>) -> Option<&str> {
+    let name = typed.schema?.parameter(POSTGRES_TYPE)?;
+    let length = name
+        .strip_prefix("CHARACTER(")
+        .and_then(|it| it.strip_suffix(')'));
+    let is_char = length.is_some_and(|it| it.parse::<u32>().is_ok());
+    (is_char || matches!(name, "BPCHAR" | "BIT VARYING" | "TIMETZ" | "INTERVAL")).then_some(name)
 }
 
 /// The type of a new column outside the key. JSON has one type of number, so the price `10` may be followed by `10.5`. SQLite's INTEGER holds both.

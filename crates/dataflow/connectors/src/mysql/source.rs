@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::audit::Audit;
 use super::changes::{Changes, Tables};
 use super::chunks::{ChunkState, Chunks};
+use super::ddl::ColumnDef;
 use super::error::{CaptureError, Loss, Result, code};
 use super::history::History;
 use super::limits::{LAG_PAUSE, LAG_STALL_MAX};
@@ -22,6 +23,7 @@ use super::session::{Login, Session};
 use super::settings::{Settings, SnapshotMode};
 use super::snapshot::Snapshot;
 use super::stream::Stream;
+use super::values::described;
 use crate::cdc::descriptions::{self, TableDescriptions};
 use crate::cdc::envelope;
 use crate::cdc::incremental::{Incremental, missing_table};
@@ -299,14 +301,11 @@ impl Capture {
 
     /// Adds the records for `tables.topic`.
     async fn describe(&mut self, records: &mut Vec<Record>) -> Result<()> {
-        let sql = "SELECT table_schema, table_name, column_name FROM information_schema.columns WHERE RIGHT(collation_name, 4) <> '_bin'";
-        let mut remarks = BTreeMap::<_, Vec<String>>::new();
-        for [database, table, column] in self.queries.rows(sql).await? {
+        let sql = "SELECT table_schema, table_name, column_name, collation_name FROM information_schema.columns WHERE collation_name IS NOT NULL";
+        let mut collations = BTreeMap::new();
+        for [database, table, column, collation] in self.queries.rows(sql).await? {
             let id = self.server.blank.id(&database, &table).to_string();
-            remarks
-                .entry(id)
-                .or_default()
-                .push(format!("equality {column}"));
+            collations.insert((id, column), collation);
         }
         let [server] = self.queries.row(MYSQL_IDENTITY).await?;
         let (settings, catalog) = (&self.settings, &self.history.catalog);
@@ -314,7 +313,12 @@ impl Capture {
         for (id, definition) in catalog.tables.iter().filter(|it| settings.captures(it.0)) {
             keyless.extend(definition.key().is_empty().then(|| id.to_string()));
             let table = self.tables.get(settings, catalog, id)?;
-            let mut own = remarks.remove(&id.to_string()).unwrap_or_default();
+            let remark = |column: &ColumnDef| {
+                let collation = collations.get(&(id.to_string(), column.name.clone()));
+                let field = table.shape.field(&column.name)?;
+                Some(described(column, collation.map(String::as_str), field).to_remark())
+            };
+            let mut own = Vec::from_iter(definition.columns.iter().filter_map(remark));
             let captured = mainstem_sinks::CapturedTable {
                 topic: table.shape.topic.to_string(),
                 server: Some(server.clone()),

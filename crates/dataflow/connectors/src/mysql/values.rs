@@ -6,6 +6,7 @@ mod charset;
 mod json;
 mod layout;
 mod numbers;
+mod sql_types;
 mod strings;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ use mysql_async::Value as Selected;
 
 pub use self::charset::decode_text;
 pub use self::layout::Layout;
+pub use self::sql_types::described;
 use self::time::{Civil, clock};
 use super::ddl::{ColumnDef, Family, Literal, quote};
 

@@ -102,13 +102,23 @@ pub struct ColumnEntry {
     pub modifier: i32,
     /// What follows `::` in a cast to the column's type and collation.
     pub cast: String,
-    /// Set if its texts don't compare as their bytes do: `order`, or `equality` if that differs too.
-    pub comparison: Option<String>,
+    /// `pg_attribute.attnum`. 0 if the catalog no longer has the column.
+    pub number: u16,
+    /// Its type as `format_type` has it.
+    pub type_name: String,
+    pub collation: Option<CollationEntry>,
     pub is_required: bool,
     pub is_identity: bool,
     pub default: Option<String>,
     /// The place in the primary key or, without one, in a unique index of required columns.
     pub key_rank: Option<i32>,
+}
+
+#[derive(Clone, Deserialize)]
+pub struct CollationEntry {
+    /// In the spelling of ICU or of the C library.
+    pub locale: String,
+    pub is_deterministic: bool,
 }
 
 #[derive(Default, Deserialize)]
@@ -123,8 +133,8 @@ pub struct TypeEntry {
     pub modifier: i32,
     /// The element type of an array.
     pub element: Option<u32>,
-    /// The labels of an enum, with commas between them.
-    pub labels: Option<String>,
+    /// The labels of an enum, in their order.
+    pub labels: Option<Vec<String>>,
 }
 
 #[derive(Deserialize)]
@@ -373,9 +383,11 @@ pub async fn columns(
            )
            SELECT attname AS name, atttypid::int8 AS type_oid, atttypmod AS modifier, attnotnull AS is_required,
                format_type(atttypid, atttypmod) || coalesce(' COLLATE ' || nullif(attcollation, 0)::regcollation, '') AS "cast",
-               (SELECT CASE WHEN NOT collisdeterministic OR format_type(atttypid, NULL) ~ '^character$|^bpchar$|citext$' THEN 'equality'
-                            WHEN collprovider = 'd' AND 'a' < 'B' OR collname !~ '^(default|C|POSIX|ucs_basic|pg_c_utf8|pg_unicode_fast)($|[.])' THEN 'order' END
-                FROM pg_collation WHERE oid = attcollation) AS comparison,
+               attnum AS number, format_type(atttypid, atttypmod) AS type_name,
+            (SELECT json_build_object('is_deterministic', collisdeterministic, 'locale', CASE collprovider
+                    WHEN 'd' THEN coalesce(to_json(d) ->> 'datlocale', to_json(d) ->> 'daticulocale', datcollate::text)
+                    ELSE coalesce(to_json(k) ->> 'colllocale', to_json(k) ->> 'colliculocale', collcollate::text, 'C') END)
+                FROM pg_collation k, pg_database d WHERE k.oid = attcollation AND datname = current_database()) AS collation,
                CASE WHEN attgenerated = '' THEN pg_get_expr(adbin, 0) END AS "default", array_position((TABLE best), attnum) AS key_rank,
                t.relreplident = 'f' OR EXISTS (SELECT FROM pg_index i WHERE {IS_IDENTITY} AND attnum = ANY ({INDEXED})) AS is_identity
            FROM stored JOIN pg_class t ON t.oid = attrelid LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
@@ -399,7 +411,7 @@ pub async fn types(session: &mut Session, relation: &Relation) -> Result<Vec<Typ
          SELECT t.oid::int8, typname AS name, typtype IN ('b', 'r') AS is_scalar, nullif(typbasetype, 0)::int8 AS base,
              CASE WHEN t.oid = 'money'::regtype THEN scale(0::money::numeric) ELSE typtypmod END AS modifier,
              CASE WHEN typoutput = 'array_out'::regproc THEN typelem::int8 END AS element,
-             (SELECT string_agg(enumlabel, ',' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid) AS labels
+             (SELECT array_agg(enumlabel ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid) AS labels
          FROM pg_type t JOIN needed USING (oid)"
     );
     session.select(&sql).await

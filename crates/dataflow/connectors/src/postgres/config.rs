@@ -168,6 +168,12 @@ pub const OPTIONS: &[OptionDef] = &[
         "false",
         "Columns of unknown types hold their text as bytes. Otherwise they are left out, with a warning.",
     ),
+    OptionDef::new(
+        "types.mode",
+        Choice(&["debezium", "exact"]),
+        "debezium",
+        "With `exact`, an `interval` is ISO 8601, and a bit string, a `timetz` and every unknown type are their text.",
+    ),
     options::SCHEMA_NAMES,
     options::FIELD_NAMES,
     options::DELIMITER,

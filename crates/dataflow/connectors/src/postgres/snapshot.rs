@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use jiff::Timestamp;
+use mainstem_rows::description::DescribedColumn;
 use pgwire_replication::Lsn;
 use tokio::time::Instant;
 
@@ -256,12 +257,9 @@ impl Snapshot {
 impl Scan {
     /// The table's shape, and its [remarks](crate::cdc::descriptions).
     pub fn description(&self) -> (&Shape, Vec<String>) {
-        let (mut remarks, columns) = (Vec::new(), &self.table.entries);
-        for column in columns {
-            if let Some(kind) = &column.comparison {
-                remarks.push(format!("{kind} {}", column.name));
-            }
-        }
+        let (described, columns) = (self.table.described.iter(), &self.table.entries);
+        let mut remarks = Vec::from_iter(described.map(DescribedColumn::to_remark));
+        remarks.push(format!("id {}", self.entry.oid));
         for name in &self.entry.computed {
             if columns.iter().all(|it| it.name != *name) {
                 remarks.push(format!("generated {name}"));

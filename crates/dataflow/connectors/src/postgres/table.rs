@@ -3,13 +3,14 @@
 //! The stream has the names and types of columns as they were at a change. NOT NULL and defaults come from the catalog, which may be newer.
 
 use mainstem_plugin::{Datum, Field, Value};
+use mainstem_rows::description::DescribedColumn;
 
 use super::catalog::{ColumnEntry, TypeEntry};
 use super::error::{CaptureError, Result};
 use super::pgoutput::{Cell, Relation, RelationColumn};
 use super::provenance::SOURCE;
 use super::settings::Settings;
-use super::values::Mapping;
+use super::values::{Mapping, described};
 use crate::cdc::nulls;
 use crate::cdc::shape::Shape;
 
@@ -18,6 +19,8 @@ pub struct Table {
     /// The catalog's entry for each column of the relation.
     pub entries: Vec<ColumnEntry>,
     pub is_in_snapshot: bool,
+    /// The columns of its rows, for SQL.
+    pub described: Vec<DescribedColumn>,
     pub shape: Shape,
     /// What the conversion can't preserve. The caller takes these.
     pub warnings: Vec<String>,
@@ -77,7 +80,9 @@ impl Table {
         }
         let [key, value] = [key.collect(), value].map(|columns| Projection { columns });
         let name = (&*relation.schema, &*relation.name);
+        let describe = |it: &Column| described(&entries[it.index], types, &it.field.schema);
         Ok(Self {
+            described: value.columns.iter().map(describe).collect(),
             shape: Shape::new(settings, name, &SOURCE, key.fields(), value.fields())?,
             is_in_snapshot: settings.is_in_snapshot(&table),
             relation,

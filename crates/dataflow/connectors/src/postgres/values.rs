@@ -5,16 +5,18 @@ mod collections;
 mod defaults;
 mod geometry;
 mod numbers;
+mod sql_types;
 #[cfg(test)]
 mod tests;
 mod time;
 
 use mainstem_plugin::{Config, Kind, Schema, Value};
 
+pub use self::sql_types::described;
 use super::catalog::TypeEntry;
 use super::limits::TYPE_DEPTH_MAX;
 use super::pgoutput::RelationColumn;
-use crate::cdc::forms::{debezium, documented, map_to};
+use crate::cdc::forms::{POSTGRES_TYPE, debezium, documented, map_to};
 
 type Parser = Box<dyn Fn(&str) -> Option<Value>>;
 
@@ -138,7 +140,8 @@ fn resolve(
             labels: Some(labels),
             ..
         }) => {
-            let schema = debezium(Kind::String, "data.Enum").with_parameter("allowed", labels);
+            let schema =
+                debezium(Kind::String, "data.Enum").with_parameter("allowed", labels.join(","));
             Some(Mapping::text(schema).with_defaults(""))
         }
         Some(entry) if entry.is_scalar => scalar(config, entry, modifier),
@@ -146,16 +149,21 @@ fn resolve(
         // The type has been dropped since the change. Most likely it was an enum.
         None => Some(Mapping::text(Schema::new(Kind::String))),
     };
-    known.or_else(|| {
-        config
-            .boolean("include.unknown.datatypes")
-            .then(|| Mapping::unknown(config))
+    known.or_else(|| match config.boolean("include.unknown.datatypes") {
+        true => Some(Mapping::unknown(config)),
+        false => is_exact(config).then(|| Mapping::text(Schema::new(Kind::String))),
     })
+}
+
+/// True if a type is its text wherever Debezium's form would lose something.
+fn is_exact(config: &Config) -> bool {
+    config.text("types.mode") == "exact"
 }
 
 fn scalar(config: &Config, entry: &TypeEntry, modifier: i32) -> Option<Mapping> {
     let named = |name| Mapping::text(debezium(Kind::String, name));
     let plain = || Mapping::text(Schema::new(Kind::String));
+    let texts = |own| Mapping::text(Schema::new(Kind::String).with_parameter(POSTGRES_TYPE, own));
     Some(match entry.name.as_str() {
         "bool" => binary::boolean(),
         "int2" => numbers::integer(Kind::Int16),
@@ -165,6 +173,14 @@ fn scalar(config: &Config, entry: &TypeEntry, modifier: i32) -> Option<Mapping> 
         "float8" => numbers::float::<f64>(Kind::Float64),
         "numeric" => numbers::numeric(config, modifier),
         "money" => numbers::money(config, entry.modifier),
+        "bpchar" if is_exact(config) => texts(match modifier {
+            4.. => format!("CHARACTER({})", modifier - 4),
+            _ => "BPCHAR".to_owned(),
+        })
+        .with_defaults(""),
+        "bit" if is_exact(config) && modifier != 1 => texts("BIT VARYING".to_owned()),
+        "varbit" if is_exact(config) => texts("BIT VARYING".to_owned()),
+        "timetz" if is_exact(config) => texts("TIMETZ".to_owned()),
         "text" | "varchar" | "bpchar" => plain().with_defaults(""),
         "char" | "name" | "citext" | "isbn" | "inet" | "cidr" | "macaddr" | "macaddr8" => plain(),
         "int4range" | "int8range" | "numrange" | "daterange" | "tsrange" | "tstzrange" => plain(),

@@ -4,14 +4,16 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use arrow::array::{
-    ArrayRef, BooleanBuilder, Decimal128Builder, Float64Builder, Int64Builder, NullArray,
-    StringBuilder, UInt64Builder,
+    ArrayRef, BooleanBuilder, Decimal128Builder, Float64Builder, Int64Builder,
+    IntervalMonthDayNanoBuilder, NullArray, StringBuilder, UInt64Builder,
 };
 use arrow::compute::cast;
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, IntervalMonthDayNano};
 use arrow::error::ArrowError;
 
-use super::{ColumnEncoding, Corrupt, END, ESCAPED, FALSE, MINUS_ONE, NULL, PRESENT, TRUE, ZERO};
+use super::{
+    ColumnEncoding, Corrupt, END, ESCAPED, FALSE, MINUS_ONE, NULL, PRESENT, TRUE, ZERO, nanoseconds,
+};
 use crate::shape::NestedBuilder;
 
 enum Builder {
@@ -22,6 +24,7 @@ enum Builder {
     Decimal(Decimal128Builder),
     Double(Float64Builder),
     Text(StringBuilder),
+    Interval(IntervalMonthDayNanoBuilder),
     Nested(Box<NestedBuilder<ColumnReader>>),
 }
 
@@ -56,6 +59,7 @@ impl ColumnReader {
                 Builder::Decimal(Decimal128Builder::new().with_data_type(data_type.clone()))
             }
             ColumnEncoding::Double => Builder::Double(Float64Builder::new()),
+            ColumnEncoding::Interval => Builder::Interval(IntervalMonthDayNanoBuilder::new()),
             ColumnEncoding::Text => Builder::Text(StringBuilder::new()),
         };
         Ok(Self {
@@ -93,6 +97,11 @@ impl ColumnReader {
             }
             Builder::Decimal(builder) => {
                 let (value, rest) = integer(*tag, rest)?;
+                builder.append_value(value);
+                Ok(rest)
+            }
+            Builder::Interval(builder) => {
+                let (value, rest) = interval(bytes)?;
                 builder.append_value(value);
                 Ok(rest)
             }
@@ -135,6 +144,7 @@ impl ColumnReader {
             Builder::Decimal(builder) => builder.append_null(),
             Builder::Double(builder) => builder.append_null(),
             Builder::Text(builder) => builder.append_null(),
+            Builder::Interval(builder) => builder.append_null(),
         }
     }
 
@@ -148,6 +158,7 @@ impl ColumnReader {
             Builder::Decimal(builder) => Arc::new(builder.finish()),
             Builder::Double(builder) => Arc::new(builder.finish()),
             Builder::Text(builder) => Arc::new(builder.finish()),
+            Builder::Interval(builder) => Arc::new(builder.finish()),
             Builder::Nested(builder) => builder.finish(Self::finish)?,
         };
         match &self.data_type {
@@ -170,6 +181,7 @@ impl ColumnEncoding {
             Self::Integer | Self::Unsigned | Self::Decimal => {
                 rest.get(length(*tag)?..).ok_or(Corrupt)
             }
+            Self::Interval => Ok(interval(bytes)?.1),
             Self::Double => rest.get(8..).ok_or(Corrupt),
             Self::Text | Self::Nested => Ok(text(rest)?.1),
         }
@@ -205,6 +217,22 @@ fn integer(tag: u8, bytes: &[u8]) -> Result<(i128, &[u8]), Corrupt> {
             .fold(sign, |value, digit| (value << 8) | i128::from(*digit)),
         rest,
     ))
+}
+
+fn interval(bytes: &[u8]) -> Result<(IntervalMonthDayNano, &[u8]), Corrupt> {
+    let (length, rest) = read_integer(bytes)?;
+    let (months, rest) = read_integer(rest)?;
+    let (days, rest) = read_integer(rest)?;
+    let value = || {
+        let (months, days) = (i32::try_from(months).ok()?, i32::try_from(days).ok()?);
+        let time = length.checked_sub(nanoseconds(months.into(), days.into()))?;
+        Some(IntervalMonthDayNano::new(
+            months,
+            days,
+            time.try_into().ok()?,
+        ))
+    };
+    Ok((value().ok_or(Corrupt)?, rest))
 }
 
 fn text(bytes: &[u8]) -> Result<(Cow<'_, [u8]>, &[u8]), Corrupt> {

@@ -1,14 +1,16 @@
 //! Writes values.
 
 use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, ListArray,
-    StringArray, UInt64Array,
+    Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Float64Array, Int64Array,
+    IntervalMonthDayNanoArray, ListArray, StringArray, UInt64Array,
 };
 use arrow::compute::{SortOptions, cast};
 use arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type, UInt64Type};
 use arrow::error::ArrowError;
 
-use super::{ColumnEncoding, END, ESCAPED, FALSE, MINUS_ONE, NULL, PRESENT, TRUE, ZERO};
+use super::{
+    ColumnEncoding, END, ESCAPED, FALSE, MINUS_ONE, NULL, PRESENT, TRUE, ZERO, nanoseconds,
+};
 use crate::shape::elements;
 
 const INTEGER_BYTES_MAX: usize = 1 + size_of::<i128>();
@@ -21,6 +23,7 @@ enum Values {
     Decimal(Decimal128Array),
     Double(Float64Array),
     Text(StringArray),
+    Interval(IntervalMonthDayNanoArray),
     List(ListArray, Box<Self>),
     Row(ArrayRef, RowWriter),
 }
@@ -52,6 +55,7 @@ impl Values {
                 Self::Decimal(column.as_primitive::<Decimal128Type>().clone())
             }
             ColumnEncoding::Double => Self::Double(column.as_primitive::<Float64Type>().clone()),
+            ColumnEncoding::Interval => Self::Interval(column.as_primitive().clone()),
             ColumnEncoding::Text => Self::Text(column.as_string::<i32>().clone()),
         })
     }
@@ -68,6 +72,14 @@ impl Values {
             Self::Decimal(values) if values.is_valid(row) => write_integer(values.value(row), out),
             Self::Double(values) if values.is_valid(row) => write_double(values.value(row), out),
             Self::Text(values) if values.is_valid(row) => text(values.value(row).as_bytes(), out),
+            Self::Interval(values) if values.is_valid(row) => {
+                let it = values.value(row);
+                let (months, days) = (it.months.into(), it.days.into());
+                let length = nanoseconds(months, days) + i128::from(it.nanoseconds);
+                for part in [length, months, days] {
+                    write_integer(part, out);
+                }
+            }
             Self::List(lists, values) if lists.is_valid(row) => {
                 let mut parts = Vec::new();
                 elements(lists, row).for_each(|at| values.write(at, &mut parts));

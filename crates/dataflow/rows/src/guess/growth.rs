@@ -9,7 +9,7 @@ use crate::json;
 use crate::limits::NULL_MARKS_MAX;
 use crate::scalar::time;
 use crate::scalar::value::Scalar;
-use crate::schema::{Column, ColumnType, Format, TopicSchema};
+use crate::schema::{Column, ColumnType, Domain, Format, TopicSchema};
 use crate::spelling::ValueFormat;
 
 /// Widens the columns for the fields of a JSON object, and adds their marks for NULL. Returns true if one has changed.
@@ -39,6 +39,13 @@ pub fn grow_to(rows: &mut TopicSchema, field: &str, own: ColumnType) -> bool {
         return false;
     };
     grow_part(&mut rows.columns[at].column_type, own)
+}
+
+/// Widens a column, so that it also holds a number exactly. Returns true if it has changed.
+pub fn grow_for_number(known: &mut ColumnType, number: &str) -> bool {
+    let has_grown = grow_part(known, decimal(number));
+    let has_room = fits(&Scalar::Number(number.into()), known);
+    (!has_room && replace(known, Domain::Numeric.into())) || has_grown
 }
 
 fn grow_part(known: &mut ColumnType, own: ColumnType) -> bool {

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use arrow::array::{
     ArrayBuilder, ArrayRef, BooleanBuilder, Date32Builder, Decimal128Builder, Float64Builder,
-    Int32Builder, Int64Builder, StringBuilder, TimestampMicrosecondBuilder, new_null_array,
+    Int32Builder, Int64Builder, IntervalMonthDayNanoBuilder, StringBuilder,
+    Time64MicrosecondBuilder, TimestampMicrosecondBuilder, new_null_array,
 };
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
@@ -23,6 +24,8 @@ pub enum ColumnBuilder {
     Text(StringBuilder),
     Timestamp(TimestampMicrosecondBuilder),
     Date(Date32Builder),
+    Time(Time64MicrosecondBuilder),
+    Interval(IntervalMonthDayNanoBuilder),
     Nested(Box<NestedBuilder<Self>>),
     /// Counts the values of a column that nobody reads, and gives nulls.
     Unread(DataType, usize),
@@ -42,6 +45,9 @@ impl ColumnBuilder {
             ColumnType::Text => Self::Text(StringBuilder::new()),
             ColumnType::Timestamp => Self::Timestamp(TimestampMicrosecondBuilder::new()),
             ColumnType::Date => Self::Date(Date32Builder::new()),
+            ColumnType::Time => Self::Time(Time64MicrosecondBuilder::new()),
+            ColumnType::Interval => Self::Interval(IntervalMonthDayNanoBuilder::new()),
+            ColumnType::Domain(domain) => Self::new(domain.base()),
             ColumnType::Array(element) => nested(vec![Self::new(element)]),
             ColumnType::Row(fields) => nested(fields.iter().map(|(_, it)| Self::new(it)).collect()),
             ColumnType::Map(key, value) => {
@@ -67,6 +73,8 @@ impl ColumnBuilder {
                 builder.append_value(*value);
             }
             (Self::Date(builder), ScalarValue::Date(value)) => builder.append_value(*value),
+            (Self::Time(builder), ScalarValue::Time(value)) => builder.append_value(*value),
+            (Self::Interval(builder), ScalarValue::Interval(value)) => builder.append_value(*value),
             (Self::Nested(builder), ScalarValue::Nested(parts)) => Self::push_parts(builder, parts),
             (Self::Unread(_, rows), _) => *rows += 1,
             (builder, value) => {
@@ -118,6 +126,8 @@ impl ColumnBuilder {
             Self::Text(builder) => builder.append_null(),
             Self::Timestamp(builder) => builder.append_null(),
             Self::Date(builder) => builder.append_null(),
+            Self::Time(builder) => builder.append_null(),
+            Self::Interval(builder) => builder.append_null(),
         }
     }
 
@@ -135,6 +145,8 @@ impl ColumnBuilder {
             Self::Text(builder) => Arc::new(builder.finish()),
             Self::Timestamp(builder) => Arc::new(builder.finish()),
             Self::Date(builder) => Arc::new(builder.finish()),
+            Self::Time(builder) => Arc::new(builder.finish()),
+            Self::Interval(builder) => Arc::new(builder.finish()),
             Self::Unread(data_type, rows) => new_null_array(data_type, std::mem::take(rows)),
             Self::Nested(builder) => builder.finish(Self::finish)?,
         })

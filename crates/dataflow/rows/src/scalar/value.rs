@@ -4,14 +4,14 @@ use std::borrow::Cow;
 
 use arrow::array::{Array, AsArray};
 use arrow::datatypes::{
-    DataType, Date32Type, Decimal128Type, Float64Type, Int32Type, Int64Type,
-    TimestampMicrosecondType,
+    DataType, Date32Type, Decimal128Type, Float64Type, Int32Type, Int64Type, IntervalMonthDayNano,
+    IntervalMonthDayNanoType, Time64MicrosecondType, TimestampMicrosecondType,
 };
 
 use super::number::Number;
-use super::time;
+use super::{calendar, domain, interval, time};
 use crate::limits::DAY;
-use crate::schema::{ColumnType, TimestampUnit};
+use crate::schema::{ColumnType, Domain, TimestampUnit};
 use crate::spelling::ValueFormat;
 
 /// The years 1 to 9999, which every system can show.
@@ -60,6 +60,9 @@ pub enum ScalarValue<'a> {
     Timestamp(i64),
     /// Days since 1970.
     Date(i32),
+    /// Microseconds since midnight.
+    Time(i64),
+    Interval(IntervalMonthDayNano),
     /// The elements of an ARRAY, the fields of a ROW, or the entries of a MAP, which are rows.
     Nested(Box<[Self]>),
 }
@@ -81,6 +84,12 @@ impl<'a> ScalarValue<'a> {
                 Self::Timestamp(column.as_primitive::<TimestampMicrosecondType>().value(row))
             }
             DataType::Date32 => Self::Date(column.as_primitive::<Date32Type>().value(row)),
+            DataType::Time64(_) => {
+                Self::Time(column.as_primitive::<Time64MicrosecondType>().value(row))
+            }
+            DataType::Interval(_) => {
+                Self::Interval(column.as_primitive::<IntervalMonthDayNanoType>().value(row))
+            }
             DataType::Struct(_) => Self::Nested(
                 column
                     .as_struct()
@@ -132,6 +141,8 @@ impl<'a> ScalarValue<'a> {
             Self::Decimal(value) => ScalarValue::Decimal(value),
             Self::Timestamp(value) => ScalarValue::Timestamp(value),
             Self::Date(value) => ScalarValue::Date(value),
+            Self::Time(value) => ScalarValue::Time(value),
+            Self::Interval(value) => ScalarValue::Interval(value),
             Self::Nested(parts) => {
                 ScalarValue::Nested(parts.into_iter().map(Self::into_owned).collect())
             }
@@ -180,14 +191,50 @@ pub fn convert<'a>(
                 let micros = Number::parse(text)?.at_scale(time_unit.scale())?;
                 instant(i64::try_from(micros).ok()?)
             }
-            (None, Scalar::Text(text)) => time::timestamp(text).map(ScalarValue::Timestamp),
+            (None, Scalar::Text(text)) => time::timestamp(text)
+                .or_else(|| calendar::far_timestamp(text))
+                .map(ScalarValue::Timestamp),
             _ => None,
         },
         ColumnType::Date => match &scalar {
             // A number is only a date as 20260131.
-            Scalar::Text(text) | Scalar::Number(text) => time::date(text).map(ScalarValue::Date),
+            Scalar::Text(text) | Scalar::Number(text) => time::date(text)
+                .or_else(|| calendar::far_date(text))
+                .map(ScalarValue::Date),
             _ => None,
         },
+        ColumnType::Time => interval::time_of_day(text(&scalar)?).map(ScalarValue::Time),
+        ColumnType::Interval => interval::interval(text(&scalar)?).map(ScalarValue::Interval),
+        ColumnType::Domain(ref domain) => of_domain(scalar, domain, time_unit),
+    }
+}
+
+fn text<'a>(scalar: &'a Scalar<'_>) -> Option<&'a str> {
+    match scalar {
+        Scalar::Text(text) => Some(text),
+        _ => None,
+    }
+}
+
+fn of_domain<'a>(
+    scalar: Scalar<'a>,
+    domain: &Domain,
+    time_unit: TimestampUnit,
+) -> Option<ScalarValue<'a>> {
+    let is_word = text(&scalar).is_some_and(|it| !it.trim_start().starts_with(['{', '[']));
+    match (convert(scalar, domain.base(), time_unit)?, domain) {
+        (ScalarValue::Double(number), _) => {
+            let real = domain::real(number);
+            (real.is_finite() == number.is_finite()).then_some(ScalarValue::Double(real))
+        }
+        // A string holds JSON, as in a change event or in CSV. Any other word is the value itself.
+        (ScalarValue::Text(text), Domain::Json | Domain::Jsonb) if is_word => {
+            let string = || serde_json::Value::from(&*text).to_string().into();
+            let json = domain.canonical(text.clone()).unwrap_or_else(string);
+            Some(ScalarValue::Text(json))
+        }
+        (ScalarValue::Text(text), _) => domain.canonical(text).map(ScalarValue::Text),
+        (same, _) => Some(same),
     }
 }
 

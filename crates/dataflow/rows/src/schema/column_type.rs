@@ -1,11 +1,14 @@
 //! The types that a column can be declared with, and their forms in Arrow.
 
-use arrow::datatypes::{DataType, Field, TimeUnit};
+use arrow::datatypes::{DataType, Field, IntervalUnit, TimeUnit};
 use serde::{Deserialize, Serialize};
 
-use super::identifier;
+use super::{Domain, identifier};
 use crate::limits::{FIELD_NAME_BYTES_MAX, NESTING_MAX, TYPE_PARTS_MAX};
 use crate::shape::{KEY, VALUE, map_parts};
+
+/// The entry of a field's metadata that has its type, if Arrow's doesn't say all.
+const TYPE_KEY: &str = "mainstem.type";
 
 /// The type of a declared column.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +29,11 @@ pub enum ColumnType {
     Timestamp,
     /// `DATE`
     Date,
+    /// `TIME`: microseconds since midnight
+    Time,
+    /// `INTERVAL`: months, days and a time
+    Interval,
+    Domain(Domain),
     /// `ARRAY<element>`
     Array(Box<Self>),
     /// `ROW<name type, ...>`
@@ -48,6 +56,8 @@ impl ColumnType {
             DataType::Utf8 => Self::Text,
             DataType::Timestamp(TimeUnit::Microsecond, None) => Self::Timestamp,
             DataType::Date32 => Self::Date,
+            DataType::Time64(TimeUnit::Microsecond) => Self::Time,
+            DataType::Interval(IntervalUnit::MonthDayNano) => Self::Interval,
             DataType::List(element) => match map_parts(data_type) {
                 Some((key, value)) => Self::Map(Self::of(key)?.into(), Self::of(value)?.into()),
                 None => Self::Array(Self::of(element.data_type())?.into()),
@@ -62,6 +72,59 @@ impl ColumnType {
         })
     }
 
+    /// The type that [`Self::label`] has given a field.
+    pub fn of_label(field: &Field) -> Option<Self> {
+        serde_json::from_str(field.metadata().get(TYPE_KEY)?).ok()
+    }
+
+    /// Notes this type in a field of a result, for those who show or store it. No field inside a plan has such a label.
+    pub fn label(&self, field: Field) -> Field {
+        field.with_metadata([(TYPE_KEY.to_owned(), serde_json::json!(self).to_string())].into())
+    }
+
+    pub fn domain(&self) -> Option<&Domain> {
+        match self {
+            Self::Domain(domain) => Some(domain),
+            _ => None,
+        }
+    }
+
+    /// The same type with `each` in place of every part that isn't nested.
+    fn map(&self, each: fn(&Self) -> &Self) -> Self {
+        match self {
+            Self::Array(element) => Self::Array(element.map(each).into()),
+            Self::Map(key, value) => Self::Map(key.clone(), value.map(each).into()),
+            Self::Row(fields) => {
+                let fields = fields.iter().map(|(name, it)| (name.clone(), it.map(each)));
+                Self::Row(fields.collect())
+            }
+            plain => each(plain).clone(),
+        }
+    }
+
+    /// The type without its domains.
+    pub fn base(&self) -> Self {
+        self.map(|it| it.domain().map_or(it, |domain| domain.base()))
+    }
+
+    /// The same for a system that has no TIME and no INTERVAL either. It gets their texts.
+    pub fn portable(&self) -> Self {
+        self.map(|it| match it {
+            Self::Domain(domain) => domain.base(),
+            Self::Time | Self::Interval => &Self::Text,
+            plain => plain,
+        })
+    }
+
+    /// The plain type that reads the same values from a record.
+    #[inline(always)]
+    pub fn as_read(&self) -> &Self {
+        match self {
+            Self::Domain(domain) if domain.is_verbatim() => domain.base(),
+            same => same,
+        }
+    }
+
     /// True for ARRAY, ROW and MAP.
     pub fn is_nested(&self) -> bool {
         matches!(self, Self::Array(_) | Self::Row(_) | Self::Map(..))
@@ -72,6 +135,7 @@ impl ColumnType {
         match (self, other) {
             (Self::Int, Self::BigInt)
             | (Self::Int | Self::BigInt, Self::Double | Self::Decimal(..))
+            | (Self::Decimal(..), Self::Domain(Domain::Numeric))
             | (Self::Date, Self::Timestamp) => true,
             (Self::Decimal(digits, scale), Self::Decimal(more, finer)) => {
                 let whole = |digits: &u8, scale: &i8| i16::from(*digits) - i16::from(*scale);
@@ -88,7 +152,7 @@ impl ColumnType {
                 let mut pairs = one.iter().zip(other);
                 pairs.all(|(one, other)| one.0 == other.0 && one.1.widens_to(&other.1))
             }
-            _ => self == other,
+            _ => self.as_read() == other.as_read(),
         }
     }
 
@@ -161,6 +225,9 @@ impl ColumnType {
             Self::Text => DataType::Utf8,
             Self::Timestamp => DataType::Timestamp(TimeUnit::Microsecond, None),
             Self::Date => DataType::Date32,
+            Self::Time => DataType::Time64(TimeUnit::Microsecond),
+            Self::Interval => DataType::Interval(IntervalUnit::MonthDayNano),
+            Self::Domain(domain) => domain.base().arrow(),
             Self::Array(element) => DataType::new_list(element.arrow(), true),
             Self::Row(fields) => {
                 DataType::Struct(fields.iter().map(|(name, of)| field(name, of)).collect())
@@ -184,6 +251,9 @@ impl std::fmt::Display for ColumnType {
             Self::Text => out.write_str("TEXT"),
             Self::Timestamp => out.write_str("TIMESTAMP"),
             Self::Date => out.write_str("DATE"),
+            Self::Time => out.write_str("TIME"),
+            Self::Interval => out.write_str("INTERVAL"),
+            Self::Domain(domain) => domain.fmt(out),
             Self::Array(element) => write!(out, "ARRAY<{element}>"),
             Self::Map(key, value) => write!(out, "MAP<{key}, {value}>"),
             Self::Row(fields) => {
@@ -252,6 +322,13 @@ pub fn storage_type(found: &DataType) -> Option<DataType> {
         // row_number() and rank()
         DataType::UInt32 | DataType::UInt64 => Some(DataType::Int64),
         DataType::Float32 => Some(DataType::Float64),
+        DataType::Time32(_) | DataType::Time64(TimeUnit::Nanosecond) => {
+            Some(ColumnType::Time.arrow())
+        }
+        DataType::Duration(_)
+        | DataType::Interval(IntervalUnit::YearMonth | IntervalUnit::DayTime) => {
+            Some(ColumnType::Interval.arrow())
+        }
         _ => None,
     }
 }

@@ -11,13 +11,9 @@ use arrow_array::types::{
     Int32Type, Int64Type, Time64MicrosecondType, TimestampMicrosecondType,
 };
 use arrow_schema::{DataType, TimeUnit};
-use jiff::SignedDuration;
-use jiff::civil::Date;
+use mainstem_rows::scalar::calendar::{INFINITE_DAY, INFINITE_TIME, civil};
 
-const EPOCH: Date = Date::constant(1970, 1, 1);
 pub(super) const DAY_MICROS: i64 = 86_400_000_000;
-/// The calendar repeats after 400 years.
-const CYCLE_DAYS: i64 = 146_097;
 
 /// The values of a column have a total order, so that rows can be sorted by their key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,6 +91,26 @@ pub(crate) fn is_supported(data_type: &DataType) -> bool {
 }
 
 impl<'a> DatabaseValue<'a> {
+    /// A DATE of SQL, whose ends are its infinities.
+    pub fn date(days: i32) -> Self {
+        match days.unsigned_abs() == INFINITE_DAY.unsigned_abs() {
+            true => Self::Infinity {
+                is_negative: days < 0,
+            },
+            false => Self::Date(days),
+        }
+    }
+
+    /// The same for a TIMESTAMP.
+    pub fn timestamp(micros: i64) -> Self {
+        match micros.unsigned_abs() == INFINITE_TIME.unsigned_abs() {
+            true => Self::Infinity {
+                is_negative: micros < 0,
+            },
+            false => Self::Timestamp(micros),
+        }
+    }
+
     /// Reads a cell. The column must have a supported type.
     pub(crate) fn at(column: &'a dyn Array, row: usize) -> Self {
         if column.is_null(row) {
@@ -119,12 +135,12 @@ impl<'a> DatabaseValue<'a> {
             },
             DataType::Utf8 => Self::Text(column.as_string::<i32>().value(row).into()),
             DataType::Binary => Self::Bytes(column.as_binary::<i32>().value(row).into()),
-            DataType::Date32 => Self::Date(column.as_primitive::<Date32Type>().value(row)),
+            DataType::Date32 => Self::date(column.as_primitive::<Date32Type>().value(row)),
             DataType::Time64(_) => {
                 Self::Time(column.as_primitive::<Time64MicrosecondType>().value(row))
             }
             DataType::Timestamp(..) => {
-                Self::Timestamp(column.as_primitive::<TimestampMicrosecondType>().value(row))
+                Self::timestamp(column.as_primitive::<TimestampMicrosecondType>().value(row))
             }
             other => unreachable!("a sink with a column of type {other} can't be opened"),
         }
@@ -214,13 +230,13 @@ impl fmt::Display for DatabaseValue<'_> {
 
 /// Writes a date of the calendar without a year 0, and returns its era.
 fn write_date(days: i64, out: &mut fmt::Formatter<'_>) -> Result<&'static str, fmt::Error> {
-    // jiff ends with the year 9999, and PostgreSQL doesn't.
-    let date = EPOCH.saturating_add(SignedDuration::from_hours(24 * (days % CYCLE_DAYS)));
-    let (year, era) = match i64::from(date.year()) + days / CYCLE_DAYS * 400 {
-        year @ 1.. => (year, ""),
-        year => (1 - year, " BC"),
+    let (year, rest) = civil(days);
+    let (year, era) = if year >= 1 {
+        (year, "")
+    } else {
+        (1 - year, " BC")
     };
-    write!(out, "{year:04}-{:02}-{:02}", date.month(), date.day())?;
+    write!(out, "{year:04}{rest}")?;
     Ok(era)
 }
 

@@ -1,6 +1,7 @@
 //! Where the SQL of the databases differs: names and types.
 
-use arrow_schema::DataType;
+use arrow_schema::{DataType, Field};
+use mainstem_rows::schema::{ColumnType, Domain};
 
 use super::cell::is_supported;
 use super::mysql_kind::Kind;
@@ -74,6 +75,16 @@ impl DatabaseDialect {
             Self::Postgres => postgres.to_owned(),
             Self::Sqlite => sqlite.to_owned(),
             Self::Mysql => mysql.to_owned(),
+        })
+    }
+
+    /// The type for a column whose text stands for another type of SQL, if the database has that one.
+    pub(super) fn own_type(self, field: &Field) -> Option<String> {
+        let own = ColumnType::of_label(field).filter(|_| self == Self::Postgres)?;
+        Some(match own {
+            ColumnType::Domain(Domain::Char { length, .. }) => format!("CHARACTER({length})"),
+            ColumnType::Domain(domain) => domain.postgres_name().to_uppercase(),
+            other => other.to_string(),
         })
     }
 

@@ -107,7 +107,10 @@ impl Table {
     ) -> Result<Self, SinkError> {
         let columns = layout.schema.fields().iter().map(|field| {
             let name = field.name().clone();
-            match dialect.column_type(field.data_type()) {
+            match dialect
+                .own_type(field)
+                .or_else(|| dialect.column_type(field.data_type()))
+            {
                 None => Err(SinkError::Type {
                     column: name,
                     data_type: field.data_type().to_string(),
@@ -269,11 +272,19 @@ impl Table {
         }
     }
 
+    /// True if the column has the very type that the field has in SQL.
+    fn has_own_type(&self, field: &arrow_schema::Field, found: &Column) -> bool {
+        let own = self.dialect.own_type(field);
+        own.is_some_and(|it| found.data_type.to_uppercase().starts_with(&it))
+    }
+
     /// The error for the first column that may refuse every row of the layout.
     pub(crate) fn misfit(&self, layout: &RowLayout) -> Option<SinkError> {
         let mut columns = self.columns.iter().zip(layout.schema.fields());
         columns.find_map(|(column, field)| {
-            let found = self.find(column)?;
+            let found = self
+                .find(column)
+                .filter(|it| !self.has_own_type(field, it))?;
             (!self.dialect.reads(field.data_type(), &found.data_type)).then(|| {
                 SinkError::NoRefill {
                     table: self.name.clone(),
@@ -305,7 +316,7 @@ impl Table {
             return Err(SinkError::Required { table, column });
         }
         for (column, field) in self.columns.iter().zip(layout.schema.fields()) {
-            if let Some(found) = self.find(column)
+            if let Some(found) = self.find(column).filter(|it| !self.has_own_type(field, it))
                 && self.dialect.loses(field.data_type(), &found.data_type)
             {
                 return Err(SinkError::Narrow {
@@ -349,7 +360,11 @@ impl Table {
         }
         let is_row = list(key.iter().map(|pair| format!("old.{pair}")), " AND ");
         let rows = match self.dialect {
-            DatabaseDialect::Postgres => format!("SELECT {}{}", cells.join(", "), source("FROM")),
+            DatabaseDialect::Postgres => format!(
+                "OVERRIDING SYSTEM VALUE SELECT {}{}",
+                cells.join(", "),
+                source("FROM")
+            ),
             _ => format!("VALUES ({})", cells.join(", ")),
         };
         let insert = || format!("INSERT INTO {table} ({}) {rows}", self.names(columns));

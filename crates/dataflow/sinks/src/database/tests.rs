@@ -65,7 +65,7 @@ fn statements_for_postgres() {
     );
     assert_eq!(
         sql(&keyed, Action::Upsert),
-        r#"INSERT INTO "shop"."orders" ("id", "a ""b""", "at") SELECT new.c0::bigint, new.c1::numeric, new.c2::timestamp with time zone FROM unnest($1::text[], $2::text[], $3::text[]) AS new (c0, c1, c2) ON CONFLICT ("id") DO UPDATE SET "a ""b""" = excluded."a ""b""", "at" = excluded."at""#
+        r#"INSERT INTO "shop"."orders" ("id", "a ""b""", "at") OVERRIDING SYSTEM VALUE SELECT new.c0::bigint, new.c1::numeric, new.c2::timestamp with time zone FROM unnest($1::text[], $2::text[], $3::text[]) AS new (c0, c1, c2) ON CONFLICT ("id") DO UPDATE SET "a ""b""" = excluded."a ""b""", "at" = excluded."at""#
     );
     assert_eq!(
         sql(&keyed, Action::Delete),

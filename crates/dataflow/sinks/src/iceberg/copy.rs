@@ -233,7 +233,9 @@ impl LakeCopy {
         let mut columns = Vec::new();
         for field in schema.fields() {
             let column = match self.schema.index_of(field.name()) {
-                Ok(at) => arrow_cast::cast(&ours[at], field.data_type())?,
+                Ok(at) => {
+                    mainstem_rows::scalar::calendar::cast_in_utc(&ours[at], field.data_type())?
+                }
                 Err(_) => defaults.column(field, changes.deleted.len())?,
             };
             columns.push((field.name(), column, true));

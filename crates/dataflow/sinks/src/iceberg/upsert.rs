@@ -194,7 +194,10 @@ impl UpsertTable {
         let (schema, mut ids) = (self.target.schema()?, Vec::new());
         for field in self.columns().into_iter().map(|at| schema.field(at)) {
             let values = rows.column(rows.schema_ref().index_of(field.name())?);
-            ids.push((field.name(), arrow_cast::cast(values, field.data_type())?));
+            ids.push((
+                field.name(),
+                mainstem_rows::scalar::calendar::cast_in_utc(values, field.data_type())?,
+            ));
         }
         Ok(RowKey::of(&RecordBatch::try_from_iter(ids)?))
     }

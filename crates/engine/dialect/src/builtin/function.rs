@@ -30,15 +30,16 @@ struct Function {
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let names: BTreeSet<_> = all().map(|it| it.name).collect();
-    let function = |name| Function {
+    names.into_iter().map(|it| Arc::new(named(it))).collect()
+}
+
+/// The function of a builtin.
+pub(crate) fn named(name: &'static str) -> ScalarUDF {
+    ScalarUDF::new_from_impl(Function {
         name,
         signature: Signature::variadic_any(Volatility::Immutable),
         memos: Mutex::default(),
-    };
-    names
-        .into_iter()
-        .map(|name| Arc::new(function(name).into()))
-        .collect()
+    })
 }
 
 /// The builtin of a call whose arguments need no cast.

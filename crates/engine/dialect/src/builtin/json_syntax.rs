@@ -119,7 +119,7 @@ fn complete_json(value: &mut Expr) -> bool {
         Expr::BinaryOp { op, .. } => {
             return matches!(op, BinaryOperator::Arrow | BinaryOperator::HashArrow);
         }
-        // `::json` has become a cast to TEXT.
+        // Stored views spell `::json` so.
         Expr::Nested(inner)
         | Expr::Cast {
             expr: inner,

@@ -3,13 +3,13 @@
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::sql::sqlparser::ast::helpers::attached_token::AttachedToken;
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, CaseWhen, CeilFloorKind, DateTimeField, Expr, Function, FunctionArg,
+    BinaryOperator, CaseWhen, CeilFloorKind, DataType, DateTimeField, Expr, Function, FunctionArg,
     FunctionArgExpr, FunctionArgumentClause, FunctionArgumentList, FunctionArguments, Ident,
     JsonNullClause, OrderByExpr, OrderByOptions, Spanned, Value,
 };
 use mainstem_rows::limits::DAY;
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{arguments_of, call, cast, constant, place, take};
+use mainstem_syntax::statement::{JSONB_BUILDERS, arguments_of, call, cast, constant, place, take};
 
 use super::json::Path;
 use super::pattern::Pattern;
@@ -46,10 +46,14 @@ pub(crate) fn respell(expr: &mut Expr) -> Result<(), SqlError> {
         }
         Expr::Function(function) => {
             let place = place(function.name.span());
+            let builds_jsonb = JSONB_BUILDERS.contains(&&*name_of(function));
             rename(function);
             let other = check_constants(function).and_then(|()| special(function));
             if let Some(other) = other.map_err(|error| error.at(place))? {
                 *expr = other;
+            }
+            if builds_jsonb {
+                *expr = mainstem_syntax::statement::cast(take(expr), DataType::JSONB);
             }
         }
         _ => {}

@@ -17,7 +17,7 @@ use datafusion::functions_aggregate::first_last::{first_value, first_value_udaf}
 use datafusion::logical_expr::expr::{AggregateFunction, ScalarFunction, WindowFunction};
 use datafusion::logical_expr::{
     Aggregate, BinaryExpr, Distinct, DistinctOn, Expr, LogicalPlan, LogicalPlanBuilder, Operator,
-    SortExpr, Subquery, WindowFrameUnits, binary_expr, cast, ident,
+    SortExpr, Subquery, WindowFrameUnits, binary_expr, cast, ident, lit,
 };
 use mainstem_syntax::error::SqlError;
 
@@ -69,6 +69,14 @@ pub(super) fn is_duration(data_type: &DataType) -> bool {
 
 pub(super) fn in_days(value: Expr) -> Expr {
     Length::InDays.call(vec![value], INTERVAL)
+}
+
+/// Casts a value to the type that stores it. The difference of two times gets whole days, as in PostgreSQL.
+pub fn stored_as(value: Expr, own: &DataType, stored: DataType) -> Expr {
+    match is_duration(own) {
+        true => in_days(value),
+        false => cast(value, stored),
+    }
 }
 
 /// DataFusion's `extract` drops the fraction of a second.
@@ -129,7 +137,16 @@ pub(super) fn operand(
     }
     let is_quoted = is_compared && text_of(value).is_some();
     let is_needed = is_quoted && (has_interval || meeting.has(is_duration));
-    is_needed.then(|| (in_days(cast(value.clone(), INTERVAL)), Effect::Allows))
+    is_needed.then(|| (in_days(quoted(value)), Effect::Allows))
+}
+
+/// A text as an interval. Arrow reads neither a clock, such as `01:30:00`, nor ISO 8601.
+pub(super) fn quoted(text: &Expr) -> Expr {
+    let own = text_of(text).filter(|_| constant(text).is_none());
+    match own.and_then(mainstem_rows::scalar::interval::interval) {
+        None => cast(text.clone(), INTERVAL),
+        length => lit(ScalarValue::IntervalMonthDayNano(length)),
+    }
 }
 
 pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
@@ -139,6 +156,13 @@ pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
     };
     let corrected = match expr {
         Expr::BinaryExpr(binary) => sum(binary, schema),
+        Expr::Cast(written)
+            if *written.field.data_type() == INTERVAL
+                && text_of(&written.expr).is_some()
+                && constant(expr).is_none() =>
+        {
+            Some(quoted(&written.expr))
+        }
         Expr::Cast(written) if is_interval(written.field.data_type()) => {
             is_duration(&type_of(&written.expr, schema)).then(|| in_days((*written.expr).clone()))
         }
@@ -301,7 +325,9 @@ fn groups(aggregate: &Aggregate) -> Result<Option<LogicalPlan>> {
         }
         let (interval, name) = (groups[at].clone().unalias(), format!("interval {at}"));
         groups[at] = in_days(interval.clone()).alias(format!("length {at}"));
-        calls.push(first_value(interval, Vec::new()).alias(&name));
+        // Equal intervals such as `1 day` and `24 hours` have several spellings.
+        let order = cast(interval.clone(), DataType::Utf8).sort(true, false);
+        calls.push(first_value(interval, vec![order]).alias(&name));
         columns[at] = ident(name).alias_qualified(table.cloned(), field.name());
     }
     if calls.len() == aggregate.aggr_expr.len() {
@@ -327,7 +353,11 @@ fn of_days(
     Ok(IntervalMonthDayNano::new(0, days, rest))
 }
 
-fn durations_in_days(column: &ArrayRef, unit: TimeUnit) -> Result<IntervalMonthDayNanoArray> {
+/// The differences of times, with whole days as PostgreSQL has them.
+pub fn durations_in_days(
+    column: &ArrayRef,
+    unit: TimeUnit,
+) -> Result<IntervalMonthDayNanoArray, ArrowError> {
     let step = match unit {
         TimeUnit::Second => 1_000_000_000,
         TimeUnit::Millisecond => 1_000_000,
@@ -336,7 +366,7 @@ fn durations_in_days(column: &ArrayRef, unit: TimeUnit) -> Result<IntervalMonthD
     };
     let (counts, day) = (compute::cast(column, &DataType::Int64)?, DAY_NANOS / step);
     let split = |count: i64| of_days(count / day, count % day * step);
-    Ok(try_unary(counts.as_primitive::<Int64Type>(), split)?)
+    try_unary(counts.as_primitive::<Int64Type>(), split)
 }
 
 impl Kernel for Length {

@@ -16,6 +16,7 @@ use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExp
 use datafusion::logical_expr::{Expr, ExprSchemable, Operator, binary_expr, cast};
 use datafusion::sql::sqlparser::ast::BinaryOperator;
 use mainstem_rows::scalar::timestamp;
+use mainstem_rows::schema::ColumnType;
 
 use super::intervals::{INTERVAL, in_days, is_duration, is_interval};
 use super::kernel::Kernel;
@@ -30,8 +31,8 @@ pub(crate) struct Operators;
 
 /// An interval times a number, or divided by it.
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Scaled {
-    divides: bool,
+pub(super) struct Scaled {
+    pub(super) divides: bool,
 }
 
 impl ExprPlanner for Operators {
@@ -73,6 +74,17 @@ fn operator(written: &BinaryOperator) -> Option<Operator> {
 }
 
 fn planned(left: &Expr, op: Operator, right: &Expr, schema: &DFSchema) -> Option<Expr> {
+    // A column has microseconds, and a cast nanoseconds.
+    let is_clock = |side: &Expr| matches!(side, Expr::Cast(it) if matches!(it.field.data_type(), DataType::Time64(_)));
+    if is_clock(left) || is_clock(right) {
+        let [one, other] = [left, right].map(|it| it.get_type(schema).ok());
+        if let (Some(DataType::Time64(one)), Some(DataType::Time64(other))) = (one, other)
+            && one != other
+        {
+            let [left, right] = [left, right].map(|it| cast(it.clone(), ColumnType::Time.arrow()));
+            return Some(binary_expr(left, op, right));
+        }
+    }
     let scales = matches!(op, Operator::Multiply | Operator::Divide);
     if !scales && text_of(left).or(text_of(right)).is_none() {
         return None;
@@ -95,7 +107,7 @@ fn planned(left: &Expr, op: Operator, right: &Expr, schema: &DFSchema) -> Option
 fn typed(constant: &Expr, op: Operator, other: &DataType) -> Option<Expr> {
     if !op.is_numerical_operators() {
         return match is_interval(other) || is_duration(other) {
-            true => Some(cast(constant.clone(), INTERVAL)),
+            true => Some(super::intervals::quoted(constant)),
             false => quoted::beside(constant, other),
         };
     }
@@ -112,7 +124,10 @@ fn typed(constant: &Expr, op: Operator, other: &DataType) -> Option<Expr> {
         (DataType::Date32, _) => return None,
         _ => INTERVAL,
     };
-    other.is_temporal().then(|| cast(constant.clone(), wanted))
+    other.is_temporal().then(|| match wanted {
+        INTERVAL => super::intervals::quoted(constant),
+        _ => cast(constant.clone(), wanted),
+    })
 }
 
 fn scaled(left: &Expr, op: Operator, right: &Expr, schema: &DFSchema) -> Option<Expr> {
@@ -135,7 +150,11 @@ fn scaled(left: &Expr, op: Operator, right: &Expr, schema: &DFSchema) -> Option<
 
 impl Scaled {
     /// The fraction of a month becomes days, and that of a day becomes time. `None` if the result is too long.
-    fn of(&self, interval: IntervalMonthDayNano, number: f64) -> Option<IntervalMonthDayNano> {
+    pub(super) fn of(
+        &self,
+        interval: IntervalMonthDayNano,
+        number: f64,
+    ) -> Option<IntervalMonthDayNano> {
         const DAY_SECONDS: f64 = 86_400.0;
         let scale = |part: f64| match self.divides {
             true => part / number,

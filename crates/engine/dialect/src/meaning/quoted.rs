@@ -9,6 +9,7 @@ use datafusion::arrow::compute::{self, CastOptions, cast_with_options, filter, i
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::{Cast, Expr, TryCast, cast, lit};
+use mainstem_rows::scalar::calendar::{far_date, far_timestamp};
 use mainstem_rows::scalar::{Number, day_of_time, timestamp};
 use mainstem_rows::shape::element_type;
 
@@ -145,6 +146,9 @@ pub(super) fn time(value: &Expr, _: &DataType, meeting: &TypeCoercion) -> Option
 /// Beside a DATE, a text with a time of day means its day, unless the dates count as times.
 pub(super) fn day(value: &Expr, _: &DataType, meeting: &TypeCoercion) -> Option<(Expr, Effect)> {
     let is_date = meeting.types.contains(&DataType::Date32) && !meeting.has(is_timestamp);
+    if let Some(day) = far_day(value).filter(|_| is_date) {
+        return Some((day, Effect::Allows));
+    }
     let text = with_clock(value).filter(|_| is_date)?;
     let converted = match meeting.has_times() {
         true => instant(text)?,
@@ -153,13 +157,19 @@ pub(super) fn day(value: &Expr, _: &DataType, meeting: &TypeCoercion) -> Option<
     Some((converted, Effect::Corrects))
 }
 
+/// A constant such as `'infinity'`.
+fn far_day(text: &Expr) -> Option<Expr> {
+    Some(lit(ScalarValue::Date32(Some(far_date(text_of(text)?)?))))
+}
+
 /// A constant text with a time of day.
 pub(super) fn with_clock(expr: &Expr) -> Option<&str> {
     text_of(expr).filter(|text| text.contains(':'))
 }
 
 fn instant(text: &str) -> Option<Expr> {
-    let micros = Some(with_offset(text).or_else(|| timestamp(text))?);
+    let near = with_offset(text).or_else(|| timestamp(text));
+    let micros = Some(near.or_else(|| far_timestamp(text))?);
     Some(lit(ScalarValue::TimestampMicrosecond(micros, None)))
 }
 
@@ -189,6 +199,7 @@ pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
         Some(_) if *result == DataType::Date32 => {
             let day = with_clock(text).and_then(day_of_time);
             day.map(|day| lit(ScalarValue::Date32(Some(day))))
+                .or_else(|| far_day(text))
         }
         Some(constant)
             if constant.cast_to(result).is_ok()

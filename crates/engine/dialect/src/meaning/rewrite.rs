@@ -22,7 +22,8 @@ use crate::tree::{PlanTree, Tree};
 type Rule = fn(&Expr, &DFSchema) -> Result<Option<Expr>>;
 
 /// Each rule gets the result of the one before.
-const RULES: [(Rule, Effect); 12] = [
+const RULES: [(Rule, Effect); 13] = [
+    (super::runnable::correct, Effect::Allows),
     (crate::nested::correct_cast, Effect::Corrects),
     (quoted::correct, Effect::Allows),
     (formula::correct, Effect::Corrects),

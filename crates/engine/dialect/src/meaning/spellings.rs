@@ -15,17 +15,6 @@ use crate::zone::Conversion;
 /// Rewrites an expression whose parts are rewritten already.
 pub(super) fn respell(expr: &mut Expr) -> Result<(), SqlError> {
     match expr {
-        Expr::Collate {
-            expr: inner,
-            collation,
-        } => {
-            let name = last_name(collation);
-            if !matches!(&*name, "C" | "POSIX" | "default" | "ucs_basic") {
-                let error = SqlError::new(format!("collation \"{name:.40}\" isn't supported"));
-                return Err(error.hint("text compares by its bytes, as with COLLATE \"C\""));
-            }
-            *expr = take(inner);
-        }
         Expr::Substring {
             expr: whole,
             substring_from: Some(pattern),

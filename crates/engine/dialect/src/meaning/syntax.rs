@@ -116,6 +116,7 @@ fn hide_casts(body: &mut SetExpr) {
 fn respell(expr: &mut Expr) -> Result<(), SqlError> {
     spellings::respell(expr)?;
     crate::builtin::respell(expr)?;
+    super::domains::respell(expr)?;
     let double = |expr: Expr| cast(expr, DataType::DoublePrecision);
     *expr = match expr {
         Expr::AtTimeZone {

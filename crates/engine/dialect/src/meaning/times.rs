@@ -15,6 +15,8 @@ use super::kernel::Kernel;
 use super::rewrite::{Effect, type_of};
 
 pub(super) const TIMESTAMP: DataType = DataType::Timestamp(TimeUnit::Microsecond, None);
+/// The type of a TIME column.
+const CLOCK: DataType = DataType::Time64(TimeUnit::Microsecond);
 const SECOND: i64 = 1_000_000;
 const MINUTE: i64 = 60 * SECOND;
 /// PostgreSQL counts time from 2000, and rounds halves away from there.
@@ -51,6 +53,9 @@ pub(super) fn finer(
         DataType::Date32 if meeting.has_times() => Some((micros(), Effect::Allows)),
         DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, _) => {
             hidden(Effect::Corrects)
+        }
+        DataType::Time64(TimeUnit::Nanosecond) if meeting.types.contains(&CLOCK) => {
+            Some((cast(value.clone(), CLOCK), Effect::Allows))
         }
         // There, a constant after 2262 would become NULL.
         DataType::Timestamp(TimeUnit::Nanosecond, _) if meeting.role == Role::Compared => {

@@ -97,7 +97,7 @@ pub(super) fn correct(plan: LogicalPlan, zone: Tz) -> Result<(LogicalPlan, Vec<S
     Ok((plan, zoned.warnings.into_iter().collect()))
 }
 
-fn local_type() -> DataType {
+pub(super) fn local_type() -> DataType {
     DataType::Timestamp(TimeUnit::Microsecond, Some(LOCAL_MARK.into()))
 }
 

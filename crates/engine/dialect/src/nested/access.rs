@@ -12,7 +12,7 @@ use mainstem_rows::shape::map_parts;
 
 use super::kernels::Comparison;
 use super::lists::{self, is_literal, parsed};
-use super::operation::{Operation, field, place};
+use super::operation::{Access, Operation, field, place};
 
 /// Plans fields, subscripts, `ARRAY[...]`, and the operators that [`super::syntax`] writes.
 #[derive(Debug)]
@@ -27,7 +27,9 @@ impl ExprPlanner for Accessor {
     ) -> Result<PlannerResult<Vec<Expr>>> {
         let column = Expr::Column(Column::from((table, column)));
         Ok(PlannerResult::Planned(
-            names.iter().fold(column, |of, name| field(of, name)),
+            names
+                .iter()
+                .fold(column, |of, name| field(of, name, Access::Dot)),
         ))
     }
 
@@ -37,7 +39,9 @@ impl ExprPlanner for Accessor {
         _: &DFSchema,
     ) -> Result<PlannerResult<RawFieldAccessExpr>> {
         Ok(PlannerResult::Planned(match access.field_access {
-            GetFieldAccess::NamedStructField { name } => field(access.expr, &name.to_string()),
+            GetFieldAccess::NamedStructField { name } => {
+                field(access.expr, &name.to_string(), Access::Brackets)
+            }
             GetFieldAccess::ListIndex { key } => Operation::Element.call([access.expr, *key]),
             GetFieldAccess::ListRange { .. } => {
                 return plan_err!(
@@ -126,7 +130,7 @@ pub fn field_of_row<'a>(expr: &'a Expr, schema: &DFSchema) -> Option<(&'a Expr, 
     };
     let row = call.args.first()?;
     match (Operation::of(&call.func)?, row.get_type(schema).ok()?) {
-        (Operation::Field(name), DataType::Struct(fields)) => {
+        (Operation::Field(name, _), DataType::Struct(fields)) => {
             Some((row, place(&fields, name).ok()?))
         }
         _ => None,

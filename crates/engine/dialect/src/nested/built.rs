@@ -34,7 +34,7 @@ pub(super) fn is_released(argument: &Expr) -> Result<bool> {
         Expr::ScalarSubquery(inner) => reads_nested(&inner.subquery),
         Expr::ScalarFunction(call) => Ok(!matches!(
             Operation::of(&call.func),
-            None | Some(Operation::Field(_))
+            None | Some(Operation::Field(..))
         )),
         _ => Ok(false),
     })?;

@@ -16,8 +16,8 @@ use datafusion::sql::sqlparser::ast::BinaryOperator;
 use mainstem_rows::shape::{element_type, map_parts};
 
 use super::kernels::{self, compacted, convert, pick, present};
-use super::literal::array_elements;
 use super::operation::{Operation, common};
+use crate::array_literal::array_elements;
 use crate::json;
 use crate::limits::EXAMPLE_CHARS_MAX;
 
@@ -50,6 +50,11 @@ pub(super) fn is_literal(value: &Expr) -> bool {
     text.is_some_and(|it| it.trim_start().starts_with('{'))
 }
 
+fn is_array_literal(value: &Expr) -> bool {
+    let text = value.as_literal().and_then(|it| it.try_as_str()?);
+    text.and_then(array_elements).is_some()
+}
+
 /// Plans `@>`, `<@`, `&&` and `||`. `None` unless the operator is for arrays.
 pub(super) fn operator(
     left: &Expr,
@@ -76,7 +81,7 @@ pub(super) fn operator(
         (StringConcat, [false, true]) if !types[0].is_null() => ListFunction::Prepend,
         (StringConcat, _) => ListFunction::Cat,
         // Two texts can be JSON, for which these operators mean something else.
-        (_, [false, false]) if !sides.into_iter().any(is_literal) => return None,
+        (_, [false, false]) if !sides.into_iter().any(is_array_literal) => return None,
         (PGOverlap, _) => ListFunction::Overlaps,
         _ => ListFunction::Contains,
     };

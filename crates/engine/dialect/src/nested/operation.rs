@@ -6,6 +6,7 @@ use datafusion::arrow::array::{ArrayRef, AsArray};
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, Fields};
 use datafusion::common::{Result, ScalarValue, plan_datafusion_err, plan_err};
+use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::type_coercion::binary::comparison_coercion;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, Operator, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
@@ -23,7 +24,7 @@ use crate::json;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Operation {
     /// `a.b` and `a['b']`. The name is also the second argument.
-    Field(String),
+    Field(String, Access),
     /// `a[1]` and `m[k]`
     Element,
     /// `ARRAY[a, b]`
@@ -52,6 +53,12 @@ pub(super) enum Operation {
     Hidden,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Access {
+    Dot,
+    Brackets,
+}
+
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Function {
     operation: Operation,
@@ -72,8 +79,24 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     all.map(|it| Arc::new(it.function())).collect()
 }
 
-pub(super) fn field(of: Expr, name: &str) -> Expr {
-    Operation::Field(name.to_owned()).call([of, lit(name)])
+pub(super) fn field(of: Expr, name: &str, access: Access) -> Expr {
+    Operation::Field(name.to_owned(), access).call([of, lit(name)])
+}
+
+/// True for `a['b']` and `a[1]`.
+pub(crate) fn is_subscript(call: &ScalarFunction) -> bool {
+    matches!(
+        Operation::of(&call.func),
+        Some(Operation::Field(_, Access::Brackets) | Operation::Element)
+    )
+}
+
+/// The `<` of `a < ANY (b)`.
+pub(crate) fn quantified_operator(call: &ScalarFunction) -> Option<Operator> {
+    match Operation::of(&call.func)? {
+        Operation::Quantified(comparison) => Some(comparison.operator),
+        _ => None,
+    }
 }
 
 impl Operation {
@@ -99,10 +122,10 @@ impl Operation {
         let is_text = |it: &DataType| it.is_string() || it.is_null();
         let is_whole = |it: &DataType| it.is_integer() || it.is_null();
         match (self, types) {
-            (Self::Field(_) | Self::Element, [of, key]) if is_text(of) => {
+            (Self::Field(..) | Self::Element, [of, key]) if is_text(of) => {
                 (is_text(key) || is_whole(key)).then_some(DataType::Utf8)
             }
-            (Self::Field(_) | Self::Element, [of, key]) => match map_parts(of) {
+            (Self::Field(..) | Self::Element, [of, key]) => match map_parts(of) {
                 Some((keys, values)) => {
                     (is_text(key) || (is_whole(keys) && is_whole(key))).then(|| values.clone())
                 }
@@ -137,14 +160,14 @@ impl Operation {
         };
         let text = || cast(first, &DataType::Utf8);
         match (self, first.data_type()) {
-            (Self::Field(name), DataType::Struct(fields)) => {
+            (Self::Field(name, _), DataType::Struct(fields)) => {
                 kernels::field(first.as_struct(), place(fields, name)?)
             }
-            (Self::Field(_) | Self::Element, map) if map_parts(map).is_some() => {
+            (Self::Field(..) | Self::Element, map) if map_parts(map).is_some() => {
                 kernels::value(first.as_list(), &columns[1])
             }
             (Self::Element, DataType::List(_)) => kernels::element(first.as_list(), &columns[1]),
-            (Self::Field(_) | Self::Element, _) => {
+            (Self::Field(..) | Self::Element, _) => {
                 json::subscripts(text()?.as_string(), &columns[1])
             }
             (Self::Quantified(comparison), _) => comparison.apply(first, columns[1].as_list()),
@@ -198,7 +221,7 @@ pub(super) fn place(fields: &Fields, name: &str) -> Result<usize> {
 impl ScalarUDFImpl for Function {
     fn name(&self) -> &str {
         match self.operation {
-            Operation::Field(_) => "field",
+            Operation::Field(..) => "field",
             Operation::Element => "element",
             Operation::Array => "ARRAY",
             Operation::Quantified(Comparison { is_all: true, .. }) => "ALL",
@@ -222,7 +245,7 @@ impl ScalarUDFImpl for Function {
     fn schema_name(&self, arguments: &[Expr]) -> Result<String> {
         let names = Vec::from_iter(arguments.iter().map(|it| it.schema_name().to_string()));
         Ok(match (&self.operation, &names[..]) {
-            (Operation::Field(name), [of, _]) => format!("{of}[{name}]"),
+            (Operation::Field(name, _), [of, _]) => format!("{of}[{name}]"),
             (Operation::Element, [of, key]) => format!("{of}[{key}]"),
             // The released name.
             (Operation::Quantified(it), [value, all])
@@ -242,7 +265,8 @@ impl ScalarUDFImpl for Function {
     }
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        if let (Operation::Field(name), [DataType::Struct(fields), _]) = (&self.operation, types) {
+        if let (Operation::Field(name, _), [DataType::Struct(fields), _]) = (&self.operation, types)
+        {
             return Ok(fields[place(fields, name)?].data_type().clone());
         }
         if let Some(result) = self.operation.result(types) {
@@ -250,12 +274,12 @@ impl ScalarUDFImpl for Function {
         }
         let names = Vec::from_iter(types.iter().map(type_name));
         match (&self.operation, &names[..]) {
-            (Operation::Field(name), [of, _]) if element_type(&types[0]).is_some() => {
+            (Operation::Field(name, _), [of, _]) if element_type(&types[0]).is_some() => {
                 plan_err!(
                     "{of} has no field \"{name}\"; take one element with [1], or all with CROSS JOIN UNNEST"
                 )
             }
-            (Operation::Field(name), [of, _]) => plan_err!("{of} has no field \"{name}\""),
+            (Operation::Field(name, _), [of, _]) => plan_err!("{of} has no field \"{name}\""),
             (Operation::Element, [of, key]) => {
                 plan_err!("{of} can't have a subscript of type {key}")
             }

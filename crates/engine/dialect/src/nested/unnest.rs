@@ -20,7 +20,7 @@ use mainstem_syntax::walk;
 
 use super::access::as_list;
 use super::built::is_released;
-use super::operation::{Operation, field, place};
+use super::operation::{Access, Operation, field, place};
 use super::syntax::{enclosed, is_unnest};
 use crate::tree::{PlanTree, Tree};
 
@@ -203,7 +203,8 @@ fn released(argument: &Expr, of: &DataType, names: &[String]) -> Result<Option<(
     let name = argument.schema_name();
     let (list, mut all): (Expr, Columns) = match of {
         DataType::Struct(fields) => {
-            let column = |it: &String| (format!("{name}.{it}"), field(ident(VALUE), it));
+            let column =
+                |it: &String| (format!("{name}.{it}"), field(ident(VALUE), it, Access::Dot));
             let all = fields.iter().map(|it| column(it.name()));
             (Operation::Array.call([argument.clone()]), all.collect())
         }
@@ -234,7 +235,7 @@ fn are_fields(fields: &Fields, names: &[String]) -> bool {
 
 /// The columns for an element, with their names.
 fn columns(of: &DataType, table: &str, names: Vec<String>) -> Result<Columns> {
-    let part = |name: &str| field(ident(VALUE), name);
+    let part = |name: &str| field(ident(VALUE), name, Access::Dot);
     let by_name = || {
         names
             .iter()

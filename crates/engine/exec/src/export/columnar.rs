@@ -7,7 +7,7 @@ use datafusion::arrow::array::{
     Array, ArrayRef, AsArray, ListArray, MapArray, RecordBatch, StructArray,
 };
 use datafusion::arrow::compute::{CastOptions, cast_with_options};
-use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
+use datafusion::arrow::datatypes::{DataType, Field, IntervalUnit, Schema, SchemaRef, TimeUnit};
 use datafusion::arrow::error::ArrowError;
 use mainstem_rows::shape::map_parts;
 use parquet::arrow::ArrowWriter;
@@ -104,6 +104,9 @@ fn convert(values: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
                     false,
                 )?),
             }
+        }
+        (DataType::Interval(IntervalUnit::MonthDayNano), _) => {
+            mainstem_rows::encode::flattened(values)?
         }
         (DataType::Struct(_), DataType::Struct(fields)) => {
             let columns = values.as_struct().columns().iter().zip(fields);

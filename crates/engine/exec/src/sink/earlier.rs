@@ -322,7 +322,7 @@ impl Reading<'_> {
     ) -> Result<Vec<Row<'r>>, ArrowError> {
         let (options, mut columns) = (FormatOptions::default(), BTreeMap::new());
         for (at, column) in schema.columns.iter().enumerate() {
-            let values = mainstem_rows::encode::nested_as_json(changes.rows.column(at))?;
+            let values = mainstem_rows::encode::flattened(changes.rows.column(at))?;
             let is_key = !schema.is_table() || schema.primary_key.contains(&at);
             columns.insert(&column.name, (is_key, values));
         }

@@ -64,7 +64,7 @@ impl Connector {
         let types = [("timestamp", false), ("timestamptz", true)];
         let has_zoned_times = match self {
             Self::Server(server) if server.name() == "postgres" => {
-                options.choose("timestamp.type", &types)?
+                options.choose("timestamp.type", &types)?.or(Some(true))
             }
             _ => None,
         };

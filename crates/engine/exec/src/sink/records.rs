@@ -10,6 +10,7 @@ use mainstem_connectors::{DATE_TEXT, PRECISION};
 use mainstem_convert::decimal;
 use mainstem_convert::json::{DecimalFormat, write_plain};
 use mainstem_plugin::{BadRecord, Datum, Field, Kind, Record, Schema, Value, logical};
+use mainstem_rows::encode::time_text;
 use mainstem_rows::schema::{ColumnType, SYSTEM_COLUMNS, TopicSchema};
 use mainstem_rows::shape::{elements, key_text};
 use mainstem_sinks::{Changes, DatabaseValue};
@@ -164,7 +165,10 @@ fn schema(column_type: &ColumnType, form: Form) -> Schema {
         (ColumnType::Decimal(precision, scale), _) => {
             Schema::decimal((*scale).into()).with_parameter(PRECISION, precision.to_string())
         }
-        (ColumnType::Text, _) => Schema::new(Kind::String),
+        (ColumnType::Text | ColumnType::Time | ColumnType::Interval, _) => {
+            Schema::new(Kind::String)
+        }
+        (ColumnType::Domain(domain), _) => schema(domain.base(), form),
         // Connect's own timestamp has only milliseconds.
         (ColumnType::Timestamp, Form::Columns) => {
             Schema::logical(Kind::Int64, "io.debezium.time.MicroTimestamp")
@@ -221,14 +225,18 @@ fn value(column: &dyn Array, row: usize, column_type: &ColumnType, form: Form) -
             let unscaled = column.as_primitive::<Decimal128Type>().value(row);
             Value::Bytes(decimal::from_i128(unscaled))
         }
+        ColumnType::Domain(domain) => value(column, row, domain.base(), form),
+        ColumnType::Time | ColumnType::Interval => {
+            time_text(column, row).map_or(Value::Null, Value::String)
+        }
         ColumnType::Text => column.as_string::<i32>().value(row).into(),
         ColumnType::Timestamp => {
             let micros = column.as_primitive::<TimestampMicrosecondType>().value(row);
-            time(micros, DatabaseValue::Timestamp(micros))
+            time(micros, DatabaseValue::timestamp(micros))
         }
         ColumnType::Date => {
             let days = column.as_primitive::<Date32Type>().value(row);
-            time(days.into(), DatabaseValue::Date(days))
+            time(days.into(), DatabaseValue::date(days))
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Finds the columns that a query names, renames those of a view, and keeps system columns out of `*`.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use mainstem_rows::schema::{SYSTEM_COLUMNS, quoted};
@@ -57,14 +58,27 @@ fn renamed(outer: &mut ast::Query) -> Option<&mut ast::Query> {
     }
 }
 
+/// The last part of each name in the expressions of a query.
+pub fn named_columns(query: &ast::Query) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    let _ = walk::expressions(query, |expr| {
+        names.extend(column_name(expr).cloned().map(super::normal));
+        ControlFlow::<()>::Continue(())
+    });
+    names
+}
+
+fn column_name(expr: &ast::Expr) -> Option<&ast::Ident> {
+    match expr {
+        ast::Expr::Identifier(name) => Some(name),
+        ast::Expr::CompoundIdentifier(parts) => parts.last(),
+        _ => None,
+    }
+}
+
 pub fn names_column(query: &ast::Query, is_wanted: fn(&ast::Ident) -> bool) -> bool {
     let found = walk::expressions(query, |expr| {
-        let name = match expr {
-            ast::Expr::Identifier(name) => Some(name),
-            ast::Expr::CompoundIdentifier(parts) => parts.last(),
-            _ => None,
-        };
-        match name.is_some_and(is_wanted) {
+        match column_name(expr).is_some_and(is_wanted) {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),
         }

@@ -473,7 +473,10 @@ fn column(input: &mut Input<'_>, list: &mut ColumnList) -> Result<(), SqlError> 
 /// Continues after `FORMAT`.
 fn date_order(input: &mut Input<'_>, column_type: &ColumnType) -> Result<DateOrder, SqlError> {
     let (place, order) = (input.place(), DateOrder::named(&option_value(input)?));
-    let is_time = matches!(column_type, ColumnType::Date | ColumnType::Timestamp);
+    let is_time = matches!(
+        column_type.as_read(),
+        ColumnType::Date | ColumnType::Timestamp
+    );
     let message = "FORMAT is for a DATE or TIMESTAMP, and takes 'MDY', 'DMY' or 'YMD'";
     order
         .filter(|_| is_time)

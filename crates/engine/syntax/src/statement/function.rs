@@ -149,7 +149,7 @@ fn data_type(input: &mut Input<'_>) -> Result<DataType, SqlError> {
 
 /// A service gets what a column of this type has. A cast would cut a text off, encode bytes again, or refuse the year 9999.
 fn as_in_columns(kind: &mut DataType) {
-    match super::type_names::meaning(kind) {
+    match super::type_names::meaning(kind).map(|it| it.portable()) {
         Some(ColumnType::Text) => *kind = DataType::Text,
         Some(ColumnType::Int) => *kind = DataType::Int(None),
         Some(ColumnType::Double) => *kind = DataType::DoublePrecision,

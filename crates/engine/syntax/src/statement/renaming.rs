@@ -85,7 +85,7 @@ pub fn with_input(
     }
 }
 
-fn edited(text: &str, mut edits: Vec<(Span, String)>) -> String {
+pub(super) fn edited(text: &str, mut edits: Vec<(Span, String)>) -> String {
     let (lines, mut edited) = (line_starts(text), text.to_owned());
     let byte = |place: Option<TextSpan>| offset(text, &lines, place);
     edits.sort_unstable();

@@ -46,7 +46,7 @@ impl FunctionService {
             }
             return Ok(None);
         };
-        if has_brackets && result == ColumnType::Text {
+        if has_brackets {
             return Err(SqlError::new(
                 "write an array as ARRAY<DOUBLE>, with the type of its elements",
             )

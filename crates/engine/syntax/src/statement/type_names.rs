@@ -3,14 +3,18 @@
 use std::ops::ControlFlow;
 
 use mainstem_rows::limits::NESTING_MAX;
-use mainstem_rows::schema::{ColumnType, TypeError};
-use sqlparser::ast::{ArrayElemTypeDef, DataType, ExactNumberInfo, Expr, Query, TimezoneInfo};
+use mainstem_rows::schema::{Collation, ColumnType, Domain, TypeError};
+use sqlparser::ast::{
+    ArrayElemTypeDef, CharacterLength, DataType, EnumMember, ExactNumberInfo, Expr, Query,
+    TimezoneInfo,
+};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 
 use super::input::{Input, normal};
 use crate::dialect::Mainstem;
 use crate::error::SqlError;
+use crate::limits::CHAR_LENGTH_MAX;
 use crate::walk;
 
 /// The type of a declared column.
@@ -83,23 +87,50 @@ fn plain(input: &mut Input<'_>) -> Result<ColumnType, SqlError> {
     }
     let parsed = input.parser.parse_data_type();
     let parsed = parsed.map_err(|_| input.unexpected("a type such as BIGINT"))?;
-    // A record has an array as JSON. A release offered `INT[]` as a name of TEXT, so only a cast makes an ARRAY of it.
-    if input.is_next("[") {
-        while input.take("[") {
-            input.expect("]")?;
-        }
-        return Ok(ColumnType::Text);
+    let mut dimensions = 0;
+    while input.take("[") {
+        input.expect("]")?;
+        dimensions += 1;
     }
-    meaning(&parsed).ok_or_else(|| {
+    let element = meaning(&parsed).ok_or_else(|| {
         let hint = match parsed {
             DataType::Decimal(_) | DataType::Numeric(_) | DataType::Dec(_) => {
-                "use DECIMAL(p,s) with 0 <= s <= p <= 38, or TEXT"
+                "use DECIMAL(p,s) with 0 <= s <= p, or BIGNUMERIC"
             }
-            _ => "types: BOOLEAN, INT, BIGINT, DOUBLE, DECIMAL(p,s), TEXT, TIMESTAMP, DATE, ARRAY<type>, ROW<name type, ...>, MAP<TEXT, type>",
+            _ => "types: BOOLEAN, INT, BIGINT, REAL, DOUBLE, DECIMAL(p,s), TEXT, UUID, BYTEA, JSONB, TIMESTAMP, DATE, TIME, INTERVAL, ARRAY<type>, ROW<name type, ...>, MAP<TEXT, type>",
         };
         let error = SqlError::new(format!("type {parsed} isn't supported"));
         error.of(crate::error::ErrorClass::NoType).hint(hint).at(place)
+    })?;
+    let element = match input.take("COLLATE") {
+        true => collated(element, &input.name()?.text).map_err(|error| error.at(place))?,
+        false => element,
+    };
+    // One level too many is enough for the error.
+    let levels = 0..usize::min(dimensions, NESTING_MAX + 1);
+    Ok(levels.fold(element, |inner, _| ColumnType::Array(inner.into())))
+}
+
+/// Fails unless the name is that of a collation.
+pub fn collation(name: &str) -> Result<Collation, SqlError> {
+    Collation::named(name).ok_or_else(|| {
+        SqlError::new(format!("there is no collation \"{name:.40}\""))
+            .hint(r#"for example: "C", "de-DE", "und-u-ks-level2" or "utf8mb4_0900_ai_ci""#)
     })
+}
+
+fn collated(mut text: ColumnType, name: &str) -> Result<ColumnType, SqlError> {
+    let own = (!collation(name)?.is_bytes()).then(|| name.to_owned());
+    match &mut text {
+        ColumnType::Text => return Ok(own.map_or(text, |it| Domain::Collated(it).into())),
+        ColumnType::Domain(
+            Domain::Char { collation, .. }
+            | Domain::Citext { collation }
+            | Domain::Enum { collation, .. },
+        ) => *collation = own,
+        other => return Err(SqlError::new(format!("{other} can't have a collation"))),
+    }
+    Ok(text)
 }
 
 /// The long name of Flink's `TIMESTAMP_LTZ`.
@@ -116,29 +147,64 @@ pub fn meaning(written: &DataType) -> Option<ColumnType> {
         Sql::TinyInt(_) | Sql::SmallInt(_) | Sql::Int2(_) => ColumnType::Int,
         Sql::Int(_) | Sql::Integer(_) | Sql::Int4(_) => ColumnType::Int,
         Sql::BigInt(_) | Sql::Int8(_) => ColumnType::BigInt,
-        Sql::Real | Sql::Float(_) | Sql::Float4 | Sql::Float8 => ColumnType::Double,
+        Sql::Real | Sql::Float4 => Domain::Real.into(),
+        Sql::Float(_) | Sql::Float8 => ColumnType::Double,
         Sql::Double(ExactNumberInfo::None) | Sql::DoublePrecision => ColumnType::Double,
         Sql::Decimal(digits) | Sql::Numeric(digits) | Sql::Dec(digits) => match *digits {
             // As in a CAST. PostgreSQL has no limit here, so a record with more digits is reported as broken.
             ExactNumberInfo::None => ColumnType::Decimal(38, 10),
+            ExactNumberInfo::Precision(39..) | ExactNumberInfo::PrecisionAndScale(39.., _) => {
+                Domain::Numeric.into()
+            }
             ExactNumberInfo::Precision(precision) => ColumnType::decimal(precision, 0)?,
             ExactNumberInfo::PrecisionAndScale(precision, scale) => {
                 ColumnType::decimal(precision, scale)?
             }
         },
+        Sql::BigNumeric(_) => Domain::Numeric.into(),
+        Sql::Char(Some(CharacterLength::IntegerLength { length, .. }))
+        | Sql::Character(Some(CharacterLength::IntegerLength { length, .. })) => {
+            let length = u32::try_from(*length)
+                .ok()
+                .filter(|it| *it <= CHAR_LENGTH_MAX)?;
+            Domain::Char {
+                length,
+                collation: None,
+            }
+            .into()
+        }
         Sql::Text | Sql::String(_) | Sql::Char(_) | Sql::Character(_) => ColumnType::Text,
         Sql::Varchar(_) | Sql::CharVarying(_) | Sql::CharacterVarying(_) => ColumnType::Text,
-        // A record has these as text or as JSON.
-        Sql::Uuid | Sql::JSON | Sql::JSONB | Sql::Bytea => ColumnType::Text,
+        Sql::Uuid => Domain::Uuid.into(),
+        Sql::JSON => Domain::Json.into(),
+        Sql::JSONB => Domain::Jsonb.into(),
+        Sql::Bytea => Domain::Bytea.into(),
+        Sql::Bit(_) | Sql::VarBit(_) | Sql::BitVarying(_) => Domain::Bits.into(),
+        Sql::Enum(members, _) => {
+            let labels = members.iter().map(|it| match it {
+                EnumMember::Name(name) => Some(name.clone()),
+                EnumMember::NamedValue(..) => None,
+            });
+            Domain::Enum {
+                labels: labels.collect::<Option<_>>()?,
+                collation: None,
+            }
+            .into()
+        }
+        // A record has these as text, in an encoding that their type doesn't say.
         Sql::Bytes(_) | Sql::Binary(_) | Sql::Varbinary(_) => ColumnType::Text,
-        Sql::Time(..) | Sql::Interval { .. } => ColumnType::Text,
+        Sql::Time(_, TimezoneInfo::Tz | TimezoneInfo::WithTimeZone) => ColumnType::Text,
+        Sql::Time(..) => ColumnType::Time,
+        Sql::Interval { .. } => ColumnType::Interval,
+        Sql::Timestamp(_, TimezoneInfo::WithoutTimeZone) => Domain::LocalTimestamp.into(),
         Sql::Timestamp(..) | Sql::Datetime(_) => ColumnType::Timestamp,
         Sql::Date => ColumnType::Date,
         Sql::Custom(name, _) => match name.to_string().to_lowercase().as_str() {
             "smallserial" | "serial2" | "serial" | "serial4" => ColumnType::Int,
             "bigserial" | "serial8" => ColumnType::BigInt,
             "timestamp_ltz" => ColumnType::Timestamp,
-            "bpchar" | "citext" | "inet" | "cidr" | "macaddr" | "xml" => ColumnType::Text,
+            "citext" => Domain::Citext { collation: None }.into(),
+            "bpchar" | "inet" | "cidr" | "macaddr" | "xml" => ColumnType::Text,
             _ => return None,
         },
         _ => return None,
@@ -157,6 +223,16 @@ pub(super) fn rename_in_casts(query: &mut Query) {
     });
 }
 
+/// The domain that a cast to this type gives. The planner knows all other types itself.
+pub fn cast_domain(written: &DataType) -> Option<Domain> {
+    match meaning(written)? {
+        ColumnType::Domain(Domain::Real | Domain::LocalTimestamp | Domain::Char { .. }) => None,
+        ColumnType::Domain(Domain::Numeric) if !matches!(written, DataType::BigNumeric(_)) => None,
+        ColumnType::Domain(domain) => Some(domain),
+        _ => None,
+    }
+}
+
 fn rename(written: &mut DataType) {
     use DataType as Sql;
     if let Some(plain) = without_schema(written) {
@@ -166,12 +242,15 @@ fn rename(written: &mut DataType) {
         if let Sql::Float(ExactNumberInfo::None) = **element {
             **element = Sql::DoublePrecision;
         }
-        return rename(element);
+        rename(element);
+        if cast_domain(element).is_some() {
+            **element = Sql::Text;
+        }
+        return;
     }
     *written = match &*written {
         Sql::Character(length) => Sql::Char(*length),
         Sql::CharVarying(length) | Sql::CharacterVarying(length) => Sql::Varchar(*length),
-        Sql::Uuid | Sql::JSON | Sql::JSONB => Sql::Text,
         Sql::Dec(digits) => Sql::Decimal(*digits),
         Sql::Datetime(_) | Sql::Timestamp(Some(1 | 2 | 4 | 5), _) => {
             Sql::Timestamp(Some(6), TimezoneInfo::None)

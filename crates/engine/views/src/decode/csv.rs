@@ -25,7 +25,7 @@ pub(super) fn line<'a>(
     let fields = fields.map_err(|cause| other_delimiter(text, columns.len()).unwrap_or(cause))?;
     check_header(&fields, columns)?;
     let scalar = |(field, column): (Cow<'a, str>, &Column)| {
-        let is_blank = column.column_type != ColumnType::Text && field.trim().is_empty();
+        let is_blank = *column.column_type.as_read() != ColumnType::Text && field.trim().is_empty();
         Some(match Number::parse(&field) {
             _ if is_blank || field.is_empty() => Scalar::Null,
             Some(_) => Scalar::Number(field),

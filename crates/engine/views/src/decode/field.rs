@@ -1,7 +1,9 @@
 //! Fills a column from its field, or explains why the field doesn't fit.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use mainstem_dialect::limits::EXAMPLE_CHARS_MAX;
-use mainstem_rows::schema::{Column, ColumnType, TopicSchema};
+use mainstem_rows::scalar::domain::bytea;
+use mainstem_rows::schema::{Column, ColumnType, Domain, TopicSchema};
 
 use super::loss::Loss;
 use super::mapping::Origin;
@@ -30,7 +32,8 @@ pub(super) fn value<'a>(
         None => scalar,
     };
     // Text fits TEXT, and only text is costly to copy.
-    let is_converted = column.column_type != ColumnType::Text || origin.meaning.is_some();
+    let is_converted =
+        *column.column_type.as_read() != ColumnType::Text || origin.meaning.is_some();
     if !is_converted && matches!(scalar, Scalar::Number(_)) {
         note(Loss::Order);
     }
@@ -38,6 +41,20 @@ pub(super) fn value<'a>(
     let value = match (&origin.parts, origin.meaning, &column.column_type, scalar) {
         (Some(parts), .., scalar) => parts.value(topic, column, scalar, &mut note)?,
         (_, Some(meaning), column_type, scalar) => meaning.convert(scalar, column_type, time_unit),
+        // Connect and the registry give bytes in Base64, which has no backslash.
+        (.., ColumnType::Domain(Domain::Bytea), Scalar::Text(text))
+            if (is_debezium || origin.is_from_connect || topic.format.schema_type().is_some())
+                && !text.starts_with('\\') =>
+        {
+            let bytes = BASE64_STANDARD.decode(&*text).ok();
+            bytes.map(|it| ScalarValue::Text(bytea(&it).into()))
+        }
+        // The database has spelled it already, and allows more levels than the parser.
+        (.., ColumnType::Domain(Domain::Json | Domain::Jsonb), Scalar::Text(text))
+            if is_debezium && origin.is_from_connect =>
+        {
+            Some(ScalarValue::Text(text))
+        }
         (.., ColumnType::Date, Scalar::Number(days)) if is_debezium => value::day(&days),
         (.., column_type, scalar) => convert(scalar, column_type, time_unit),
     };
@@ -70,14 +87,14 @@ pub(super) fn unfit(
 
 /// True for a time that is a number in the unit of its topic.
 pub(super) fn is_count(column: &Column, origin: &Origin, scalar: &Scalar<'_>) -> bool {
-    column.column_type == ColumnType::Timestamp
+    *column.column_type.as_read() == ColumnType::Timestamp
         && origin.meaning.is_none()
         && value::count(scalar).is_some()
 }
 
 fn with_article(column_type: &ColumnType) -> String {
     match column_type {
-        ColumnType::Int => format!("an {column_type}"),
+        ColumnType::Int | ColumnType::Interval => format!("an {column_type}"),
         ColumnType::Array(_) => "an ARRAY".to_owned(),
         ColumnType::Row(_) => "a ROW".to_owned(),
         ColumnType::Map(key, _) => format!("a MAP with keys of type {key}"),

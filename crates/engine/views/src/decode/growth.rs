@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use datafusion::arrow::error::ArrowError;
 use mainstem_client::BorrowedRecord;
-use mainstem_rows::guess::{decimal, grow, grow_to};
+use mainstem_rows::guess::{grow, grow_for_number, grow_to};
 use mainstem_rows::schema::{ColumnType, Format, TimestampUnit, TopicSchema};
 
 use super::debezium::{self, Change};
@@ -49,17 +49,22 @@ pub fn widen(rows: &mut TopicSchema, record: &BorrowedRecord<'_>) -> bool {
     let mut has_grown = false;
     for field in connect_fields(&schema, rows.format.is_debezium()) {
         let name = field["field"].as_str().unwrap_or_default();
-        let own = match LogicalType::of_connect(field) {
-            Some(LogicalType::VariableDecimal) => variable_decimal(row, name),
-            _ => connect_type(field),
+        has_grown |= match LogicalType::of_connect(field) {
+            Some(LogicalType::VariableDecimal) => {
+                let own = variable_decimal(row, name);
+                let mut columns = rows.columns.iter_mut();
+                let column = columns.find(|it| it.name.eq_ignore_ascii_case(name));
+                own.zip(column)
+                    .is_some_and(|(own, it)| grow_for_number(&mut it.column_type, &own))
+            }
+            _ => connect_type(field).is_some_and(|own| grow_to(rows, name, own)),
         };
-        has_grown |= own.is_some_and(|own| grow_to(rows, name, own));
     }
     has_grown
 }
 
-/// The schema of such a field has no precision, so its value decides.
-fn variable_decimal(row: &[u8], name: &str) -> Option<ColumnType> {
+/// The digits of such a field. Its schema has no precision, so its value decides.
+pub(super) fn variable_decimal(row: &[u8], name: &str) -> Option<String> {
     let fields = Fields::parse(row).ok()?;
     let object = Scalar::Nested(fields.get(name)?);
     match LogicalType::VariableDecimal.convert(
@@ -67,7 +72,7 @@ fn variable_decimal(row: &[u8], name: &str) -> Option<ColumnType> {
         &ColumnType::Text,
         TimestampUnit::Milliseconds,
     )? {
-        ScalarValue::Text(number) => Some(decimal(&number)),
+        ScalarValue::Text(number) => Some(number.into_owned()),
         _ => None,
     }
 }

@@ -1,12 +1,12 @@
 //! Guesses the fields of JSON records, for a proposed statement or an undeclared topic.
 
-use mainstem_rows::guess::{InferredColumn, Strings, TypeInference};
-use mainstem_rows::schema::ColumnType;
-use mainstem_rows::spelling::ValueFormat;
+use mainstem_rows::guess::{InferredColumn, Strings, TypeInference, grow_for_number};
+use mainstem_rows::schema::{ColumnType, Domain};
 use serde_json::Value;
 
 use super::debezium::{self, Change};
 use super::envelope;
+use super::growth::variable_decimal;
 use super::json::Fields;
 use super::logical_type::LogicalType;
 use super::mapping::connect_fields;
@@ -89,6 +89,11 @@ fn with_schemas<'a>(
         let mut declared = connect_fields(&schema, is_debezium).iter();
         if let Some(field) = declared.find(|field| field["field"] == **name) {
             *column_type = connect_type(field).unwrap_or(ColumnType::Text);
+            if LogicalType::of_connect(field) == Some(LogicalType::VariableDecimal) {
+                for number in rows.iter().filter_map(|row| variable_decimal(row, name)) {
+                    grow_for_number(column_type, &number);
+                }
+            }
         }
     }
     fields
@@ -100,71 +105,6 @@ pub fn key_fields(key: &[u8]) -> Vec<String> {
     fields.map(|it| it.field).collect()
 }
 
-/// A table, as the `tables.topic` of a capture source describes it.
-#[derive(Default)]
-pub struct DescribedTable {
-    pub fields: Vec<InferredColumn>,
-    pub key: Vec<String>,
-    /// The fields that are TEXT here, but have another order in the database: decimals with too many digits, and enums.
-    pub text_numbers: Vec<String>,
-    pub enums: Vec<String>,
-    /// Those that have 32 bits there.
-    pub reals: Vec<String>,
-}
-
-pub fn described(description: &[u8]) -> DescribedTable {
-    let description: Value = serde_json::from_slice(description).unwrap_or_default();
-    let fields = |part: &str| {
-        let mut parts = connect_fields(&description["schema"], false).iter();
-        let found = parts.find(|it| it["field"] == part);
-        found.map_or(&[][..], |it| connect_fields(it, false)).iter()
-    };
-    let name = |field: &Value| field["field"].as_str().unwrap_or_default().to_owned();
-    let mut table = DescribedTable {
-        key: fields("key").map(name).collect(),
-        ..DescribedTable::default()
-    };
-    for field in fields("row") {
-        let meaning = LogicalType::of_connect(field);
-        let column_type = match (&meaning, connect_type(field)) {
-            (Some(LogicalType::VariableDecimal), _) => UNCONSTRAINED_NUMERIC,
-            // The key of a stored source can't widen, and tables often outgrow theirs.
-            (_, Some(ColumnType::Int)) if table.key.contains(&name(field)) => ColumnType::BigInt,
-            (_, own) => own
-                .or_else(|| encoded_array(field))
-                .unwrap_or(ColumnType::Text),
-        };
-        if field["type"] == "float" {
-            table.reals.push(name(field));
-        }
-        if matches!(
-            (meaning, &column_type),
-            (Some(LogicalType::Decimal(_)), ColumnType::Text)
-        ) {
-            table.text_numbers.push(name(field));
-        } else if field["name"] == "io.debezium.data.Enum" {
-            table.enums.push(name(field));
-        }
-        table.fields.push(InferredColumn {
-            field: name(field),
-            column_type,
-            spelling: ValueFormat::default(),
-            needs_order: false,
-        });
-    }
-    table
-}
-
-/// The type of an array whose JSON would show the encoding of its elements, such as a decimal in Base64.
-fn encoded_array(field: &Value) -> Option<ColumnType> {
-    let element = match LogicalType::of_connect(&field["items"])? {
-        // No value widens it, so it starts with the digits of a quotient.
-        LogicalType::VariableDecimal => ColumnType::Decimal(38, 20),
-        _ => connect_type(&field["items"]).unwrap_or(ColumnType::Text),
-    };
-    Some(ColumnType::Array(element.into()))
-}
-
 /// `None` if only TEXT holds the field exactly.
 pub(super) fn connect_type(field: &Value) -> Option<ColumnType> {
     Some(
@@ -172,15 +112,17 @@ pub(super) fn connect_type(field: &Value) -> Option<ColumnType> {
             (Some(LogicalType::Decimal(scale)), _) => {
                 let precision = field["parameters"]["connect.decimal.precision"].as_str();
                 let precision = precision.unwrap_or("38");
-                ColumnType::decimal(precision.parse().ok()?, scale.into())?
+                ColumnType::decimal(precision.parse().ok()?, scale.into())
+                    .unwrap_or(Domain::Numeric.into())
             }
+            (Some(LogicalType::VariableDecimal), _) => UNCONSTRAINED_NUMERIC,
             (Some(LogicalType::Date), _) => ColumnType::Date,
             (Some(LogicalType::Timestamp(_) | LogicalType::ZonedTimestamp), _) => {
                 ColumnType::Timestamp
             }
             (None, Some("boolean")) => ColumnType::Boolean,
             (None, Some("int8" | "int16" | "int32")) => ColumnType::Int,
-            (None, Some("int64")) => ColumnType::BigInt,
+            (None | Some(LogicalType::Duration(_)), Some("int64")) => ColumnType::BigInt,
             (None, Some("float" | "double")) => ColumnType::Double,
             _ => return None,
         },

@@ -2,12 +2,15 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use mainstem_rows::limits::DAY;
-use mainstem_rows::schema::{ColumnType, TimestampUnit};
+use mainstem_rows::scalar::calendar::{clamped_day, clamped_time};
+use mainstem_rows::scalar::interval::{self, clock_text};
+use mainstem_rows::schema::{ColumnType, Domain, TimestampUnit};
 use mainstem_schema::ConnectType;
 use mainstem_schema::avro::{self, Logical, TimeUnit, format_decimal};
 use serde::Deserialize;
 
 use super::value::{self, Scalar, ScalarValue};
+use crate::limits::BITS_PADDED_MAX;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LogicalType {
@@ -23,6 +26,10 @@ pub(crate) enum LogicalType {
     Timestamp(TimeUnit),
     /// Text with a UTC offset.
     ZonedTimestamp,
+    /// A number of units.
+    Duration(TimeUnit),
+    /// So many bits, as a little-endian number in Base64.
+    Bits(u32),
 }
 
 #[derive(Deserialize)]
@@ -32,30 +39,25 @@ struct VariableDecimal {
 }
 
 impl LogicalType {
-    /// The logical type of a Connect schema's name and its parameter `scale`.
-    fn of_name(name: &str, scale: Option<&str>) -> Option<Self> {
+    /// The logical type of a Connect schema's name and its parameters.
+    fn of_name(name: &str, parameters: &serde_json::Value) -> Option<Self> {
         Some(match ConnectType::named(name)? {
-            ConnectType::Decimal => Self::Decimal(scale?.parse().ok()?),
+            ConnectType::Decimal => Self::Decimal(parameters["scale"].as_str()?.parse().ok()?),
             ConnectType::VariableDecimal => Self::VariableDecimal,
             ConnectType::Date => Self::Date,
             ConnectType::Time(unit) => Self::Time(unit),
             ConnectType::Timestamp(unit) => Self::Timestamp(unit),
             ConnectType::ZonedTimestamp => Self::ZonedTimestamp,
-            // SQL has no such types, so a column gets the physical value.
-            ConnectType::Duration(_)
-            | ConnectType::ZonedTime
-            | ConnectType::Uuid
-            | ConnectType::Json
-            | ConnectType::Bits => return None,
+            ConnectType::Duration(unit) => Self::Duration(unit),
+            ConnectType::Bits => Self::Bits(parameters["length"].as_str()?.parse().ok()?),
+            // Their text says all.
+            ConnectType::ZonedTime | ConnectType::Uuid | ConnectType::Json => return None,
         })
     }
 
     /// The logical type of a field in a schema of Connect's JSON converter.
     pub(super) fn of_connect(field: &serde_json::Value) -> Option<Self> {
-        Self::of_name(
-            field["name"].as_str()?,
-            field["parameters"]["scale"].as_str(),
-        )
+        Self::of_name(field["name"].as_str()?, &field["parameters"])
     }
 
     pub(crate) fn of_avro(avro: &avro::AvroType) -> Option<Self> {
@@ -68,8 +70,8 @@ impl LogicalType {
             Some(Logical::Decimal { .. } | Logical::Uuid) => None,
             None => {
                 let parameters = avro.properties.get("connect.parameters");
-                let scale = parameters.and_then(|parameters| parameters["scale"].as_str());
-                Self::of_name(avro.properties.get("connect.name")?.as_str()?, scale)
+                let name = avro.properties.get("connect.name")?.as_str()?;
+                Self::of_name(name, parameters.unwrap_or(&serde_json::Value::Null))
             }
         }
     }
@@ -81,22 +83,36 @@ impl LogicalType {
         column_type: &ColumnType,
         time_unit: TimestampUnit,
     ) -> Option<ScalarValue<'a>> {
-        let scalar = match (self, scalar, column_type) {
+        let scalar = match (self, scalar, column_type.as_read()) {
             (Self::Decimal(scale), Scalar::Text(unscaled), _) => decimal(&unscaled, scale)?,
             (Self::VariableDecimal, Scalar::Nested(object), _) => {
                 let VariableDecimal { scale, value } = serde_json::from_str(object).ok()?;
                 decimal(&value, scale)?
             }
-            (Self::Date, Scalar::Number(days), ColumnType::Date) => return value::day(&days),
+            (Self::Date, Scalar::Number(days), ColumnType::Date) => {
+                return Some(ScalarValue::Date(clamped_day(days.parse().ok()?)));
+            }
             // The rows from before a column became a timestamp.
             (Self::Date, Scalar::Number(days), ColumnType::Timestamp) => {
-                return value::instant(days.parse::<i64>().ok()?.checked_mul(DAY)?);
+                let micros = days.parse::<i64>().ok()?.saturating_mul(DAY);
+                return Some(ScalarValue::Timestamp(clamped_time(micros)));
             }
             (Self::Timestamp(unit), Scalar::Number(count), ColumnType::Timestamp) => {
-                return value::instant(micros(&count, unit)?);
+                return Some(ScalarValue::Timestamp(clamped_time(micros(&count, unit)?)));
             }
-            (Self::Time(unit), Scalar::Number(count), ColumnType::Text) => {
-                Scalar::Text(time_of_day(micros(&count, unit)?).into())
+            (Self::Time(unit), Scalar::Number(count), ColumnType::Text | ColumnType::Time) => {
+                Scalar::Text(clock_text(micros(&count, unit)?).into())
+            }
+            (
+                Self::Time(unit) | Self::Duration(unit),
+                Scalar::Number(count),
+                ColumnType::Interval,
+            ) => {
+                let length = interval::of_parts(0, 0, micros(&count, unit)?.into());
+                return length.map(ScalarValue::Interval);
+            }
+            (Self::Bits(length), Scalar::Text(number), ColumnType::Domain(Domain::Bits)) => {
+                Scalar::Text(bits(&number, length)?.into())
             }
             // The number has another unit than the column would assume.
             (_, Scalar::Number(_), ColumnType::Timestamp) => return None,
@@ -119,17 +135,21 @@ fn decimal(unscaled: &str, scale: i32) -> Option<Scalar<'static>> {
 fn micros(count: &str, unit: TimeUnit) -> Option<i64> {
     let count: i64 = count.parse().ok()?;
     match unit {
-        TimeUnit::Millis => count.checked_mul(1000),
+        TimeUnit::Millis => Some(count.saturating_mul(1000)),
         TimeUnit::Micros => Some(count),
         TimeUnit::Nanos => Some(count.div_euclid(1000)),
     }
 }
 
-/// Prints a time as PostgreSQL does, which includes 24:00:00. One of MySQL can be -838:59:59.
-fn time_of_day(micros: i64) -> String {
-    let (sign, micros) = (if micros < 0 { "-" } else { "" }, micros.unsigned_abs());
-    let (seconds, fraction) = (micros / 1_000_000, micros % 1_000_000);
-    let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
-    let text = format!("{sign}{hour:02}:{minute:02}:{second:02}.{fraction:06}");
-    text.trim_end_matches('0').trim_end_matches('.').to_owned()
+/// A string without a fixed length has lost its first zeros.
+fn bits(number: &str, length: u32) -> Option<String> {
+    let bytes = BASE64_STANDARD.decode(number).ok()?;
+    let digits = String::from_iter(bytes.iter().rev().map(|it| format!("{it:08b}")));
+    let digits = digits.trim_start_matches('0');
+    let width = if length <= BITS_PADDED_MAX {
+        length as usize
+    } else {
+        0
+    };
+    Some("0".repeat(width.saturating_sub(digits.len())) + digits)
 }

@@ -177,7 +177,10 @@ fn hash_all(values: &mut dyn Iterator<Item = &ScalarValue<'_>>) -> u64 {
             ScalarValue::Null => hasher.write_u8(2),
             ScalarValue::Boolean(value) => value.hash(&mut hasher),
             ScalarValue::Int(value) | ScalarValue::Date(value) => value.hash(&mut hasher),
-            ScalarValue::BigInt(value) | ScalarValue::Timestamp(value) => value.hash(&mut hasher),
+            ScalarValue::BigInt(value)
+            | ScalarValue::Timestamp(value)
+            | ScalarValue::Time(value) => value.hash(&mut hasher),
+            ScalarValue::Interval(value) => value.hash(&mut hasher),
             ScalarValue::Double(value) => value.to_bits().hash(&mut hasher),
             ScalarValue::Decimal(value) => value.hash(&mut hasher),
             ScalarValue::Text(value) => value.hash(&mut hasher),

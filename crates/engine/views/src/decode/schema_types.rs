@@ -1,7 +1,7 @@
 //! The types of the columns for the fields of a schema in the registry. TEXT holds what no other type holds exactly.
 
 use mainstem_rows::limits::{NESTING_MAX, TYPE_PARTS_MAX};
-use mainstem_rows::schema::{ColumnType, Fallback};
+use mainstem_rows::schema::{ColumnType, Domain, Fallback};
 use mainstem_schema::protobuf::model::{self as proto, Label, WellKnownType};
 use mainstem_schema::{Schema, avro, protobuf};
 use serde_json::Value;
@@ -128,14 +128,15 @@ fn avro_type(avro: &avro::AvroType) -> ColumnType {
         (Some(LogicalType::Timestamp(_) | LogicalType::ZonedTimestamp), _) => ColumnType::Timestamp,
         (None, avro::AvroKind::Boolean) => ColumnType::Boolean,
         (None, avro::AvroKind::Int) => ColumnType::Int,
-        (None, avro::AvroKind::Long) => ColumnType::BigInt,
+        (Some(LogicalType::VariableDecimal), _) => Domain::Numeric.into(),
+        (None | Some(LogicalType::Duration(_)), avro::AvroKind::Long) => ColumnType::BigInt,
         (None, avro::AvroKind::Float | avro::AvroKind::Double) => ColumnType::Double,
         _ => ColumnType::Text,
     }
 }
 
 fn decimal(precision: u32, scale: u32) -> ColumnType {
-    ColumnType::decimal(precision.into(), scale.into()).unwrap_or(ColumnType::Text)
+    ColumnType::decimal(precision.into(), scale.into()).unwrap_or(Domain::Numeric.into())
 }
 
 fn of_json(document: &Value) -> Option<Vec<Field>> {

@@ -257,7 +257,12 @@ fn the_schema_in_a_debezium_event_explains_its_values() {
         (&time("Timestamp"), "1000", Timestamp, second),
         (&time("MicroTimestamp"), "1000000", Timestamp, second),
         (&time("NanoTimestamp"), "1000000000", Timestamp, second),
-        (&time("Timestamp"), "9223372036825200000", Timestamp, wrong),
+        (
+            &time("Timestamp"),
+            "9223372036825200000",
+            Timestamp,
+            "infinity",
+        ),
         (&time("MicroTime"), "86400000000", Text, "24:00:00"),
         (&time("MicroTime"), "-3020398500000", Text, "-838:59:58.5"),
         (&time("Time"), "1500", Text, "00:00:01.5"),

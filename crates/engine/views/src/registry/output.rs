@@ -8,6 +8,7 @@ use datafusion::arrow::datatypes::{
     TimestampMicrosecondType,
 };
 use mainstem_registry::{Registry, RegistryError};
+use mainstem_rows::encode::time_text;
 use mainstem_rows::schema::ColumnType;
 use mainstem_rows::shape::{elements, key_text, map_parts};
 use mainstem_schema::avro::binary::{write_bytes, write_long};
@@ -83,7 +84,8 @@ fn nullable(path: &str, column_type: &ColumnType) -> Value {
         ColumnType::Int => json!("int"),
         ColumnType::BigInt => json!("long"),
         ColumnType::Double => json!("double"),
-        ColumnType::Text => json!("string"),
+        ColumnType::Text | ColumnType::Time | ColumnType::Interval => json!("string"),
+        ColumnType::Domain(domain) => return nullable(path, domain.base()),
         ColumnType::Date => json!({"type": "int", "logicalType": "date"}),
         ColumnType::Timestamp => json!({"type": "long", "logicalType": "timestamp-micros"}),
         ColumnType::Decimal(precision, scale) => {
@@ -149,6 +151,9 @@ fn write_value(values: &dyn Array, row: usize, out: &mut Vec<u8>) {
                 write_value(entries.map_or(lists.values(), |it| it.column(1)), at, out);
             }
             write_long(0, out);
+        }
+        DataType::Time64(_) | DataType::Interval(_) => {
+            write_bytes(time_text(values, row).unwrap_or_default().as_bytes(), out);
         }
         _ => write_bytes(values.as_string::<i32>().value(row).as_bytes(), out),
     }

@@ -161,7 +161,7 @@ impl Relations {
         let own = self.0.iter().map(|(id, relation)| {
             let columns = relation.columns.iter().map(|field| Column {
                 name: field.name(),
-                declared: values::type_of(field.data_type()),
+                declared: values::type_of_field(field),
                 modifier: values::modifier(field.data_type()),
                 may_be_null: field.is_nullable(),
             });

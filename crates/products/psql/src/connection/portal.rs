@@ -24,8 +24,8 @@ use crate::error::{PsqlError, Result, check_limit};
 use crate::limits::{COLUMNS_MAX, FLUSH_DELAY, PORTALS_MAX, ROW_BYTES_MAX};
 use crate::request::Formats;
 use crate::statement::{Action, Source};
-use crate::values::type_of;
 use crate::values::write::Column;
+use crate::values::{type_of, type_of_field};
 use crate::zone::Zone;
 
 /// The types of a prepared statement's columns, once the client has been told them. It reads all later results by them.
@@ -144,19 +144,17 @@ impl Cursor {
     }
 
     fn load(&mut self, batch: &RecordBatch) -> Result<()> {
-        self.columns = batch
-            .columns()
-            .iter()
-            .map(|it| Column::new(it, &self.zone))
-            .collect::<Result<_>>()?;
-        self.unsent = 0..batch.num_rows();
-        let mut both = self.columns.iter().zip(self.schema.fields());
-        match both.all(|(column, field)| column.sent == type_of(field.data_type())) {
-            true => Ok(()),
-            false => Err(PsqlError::Unsupported(
+        let both = || batch.columns().iter().zip(self.schema.fields());
+        if both().any(|(values, field)| type_of(values.data_type()) != type_of(field.data_type())) {
+            return Err(PsqlError::Unsupported(
                 "a column whose type changes while the query runs (add a CAST)",
-            )),
+            ));
         }
+        let columns =
+            both().map(|(values, field)| Column::new(values, type_of_field(field), &self.zone));
+        self.columns = columns.collect::<Result<_>>()?;
+        self.unsent = 0..batch.num_rows();
+        Ok(())
     }
 
     /// Waits until a query with `LIMIT 0` has ended, so that such queries don't pile up.
@@ -172,7 +170,7 @@ pub(super) fn types_of(schema: &Schema) -> Vec<Type> {
     schema
         .fields()
         .iter()
-        .map(|field| type_of(field.data_type()))
+        .map(|field| type_of_field(field))
         .collect()
 }
 

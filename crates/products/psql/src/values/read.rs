@@ -45,10 +45,10 @@ fn scalar(sent: &Type, fields: &mut Fields<'_>) -> Option<String> {
         Type::FLOAT4 => format!("{:?}", f32::from_be_bytes(fields.take().ok()?)),
         Type::FLOAT8 => format!("{:?}", f64::from_be_bytes(fields.take().ok()?)),
         Type::NUMERIC => numeric::read(fields)?,
-        Type::DATE => time::date(fields.int().ok()?.checked_add(time::EPOCH_DAYS)?, "")?,
+        Type::DATE => time::date(fields.int().ok()?.saturating_add(time::EPOCH_DAYS)),
         Type::TIME => time::clock(fields.long().ok()?),
         Type::TIMESTAMP | Type::TIMESTAMPTZ => {
-            time::timestamp(fields.long().ok()?.checked_add(time::EPOCH_MICROS)?, 0)?
+            time::timestamp(fields.long().ok()?.saturating_add(time::EPOCH_MICROS), 0)
         }
         Type::INTERVAL => {
             let (micros, days, months) =

@@ -1,73 +1,49 @@
 //! Dates, times and intervals as PostgreSQL writes them.
 
-use datafusion::arrow::temporal_conversions::date32_to_datetime;
+use mainstem_sql::calendar::{INFINITE_DAY, INFINITE_TIME, postgres_date};
+pub(super) use mainstem_sql::interval::{clock_text as clock, interval_text as interval};
 
 const DAY: i64 = 86_400_000_000;
 /// Binary values count from the year 2000.
 pub(super) const EPOCH_DAYS: i32 = 10_957;
 pub(super) const EPOCH_MICROS: i64 = EPOCH_DAYS as i64 * DAY;
 
-/// A day since 1970, followed by `time` and the era.
-pub(super) fn date(days: i32, time: &str) -> Option<String> {
-    let iso = date32_to_datetime(days)?.date().to_string();
-    let (year, rest) = iso.split_at(iso.len() - "-01-01".len());
-    Some(match year.parse::<i32>().ok()? {
-        year @ 1.. => format!("{year:04}{rest}{time}"),
-        year => format!("{:04}{rest}{time} BC", 1 - year),
-    })
+/// A day since 1970.
+pub(super) fn date(days: i32) -> String {
+    postgres_date(days.into(), "")
+}
+
+/// A time without a zone.
+pub(super) fn local(micros: i64) -> String {
+    with_zone(micros, "")
 }
 
 /// An instant on the clocks that are `offset` ahead of UTC.
-pub(super) fn timestamp(instant: i64, offset: i64) -> Option<String> {
-    let (micros, sign) = (
-        instant.checked_add(offset)?,
-        if offset < 0 { '-' } else { '+' },
-    );
-    let time = format!(
-        " {}{sign}{}",
-        clock(micros.rem_euclid(DAY)),
-        clock(offset.abs()).trim_end_matches(":00")
-    );
-    date(micros.div_euclid(DAY).try_into().ok()?, &time)
+pub(super) fn timestamp(instant: i64, offset: i64) -> String {
+    let sign = if offset < 0 { '-' } else { '+' };
+    let zone = format!("{sign}{}", clock(offset.abs()).trim_end_matches(":00"));
+    with_zone(instant.saturating_add(offset), &zone)
 }
 
-pub(super) fn clock(micros: i64) -> String {
-    let sign = if micros < 0 { "-" } else { "" };
-    let (seconds, fraction) = (
-        micros.unsigned_abs() / 1_000_000,
-        micros.unsigned_abs() % 1_000_000,
-    );
-    let text = format!(
-        "{sign}{:02}:{:02}:{:02}.{fraction:06}",
-        seconds / 3600,
-        seconds / 60 % 60,
-        seconds % 60
-    );
-    text.trim_end_matches('0').trim_end_matches('.').to_owned()
+fn with_zone(micros: i64, zone: &str) -> String {
+    let time = format!(" {}{zone}", clock(micros.rem_euclid(DAY)));
+    postgres_date(micros.div_euclid(DAY), &time)
 }
 
-/// A positive part has a sign if it follows a negative one: `-1 days +02:00:00`.
-pub(super) fn interval(months: i32, days: i32, micros: i64) -> String {
-    let (mut parts, mut follows_negative) = (Vec::new(), false);
-    let plus = |is_needed: bool| if is_needed { "+" } else { "" };
-    for (count, unit) in [(months / 12, "year"), (months % 12, "mon"), (days, "day")] {
-        if count != 0 {
-            let plural = if count == 1 { "" } else { "s" };
-            parts.push(format!(
-                "{}{count} {unit}{plural}",
-                plus(follows_negative && count > 0)
-            ));
-            follows_negative = count < 0;
-        }
+/// The binary form has its infinities at the ends of its range.
+pub(super) fn binary_date(days: i32) -> i32 {
+    match days {
+        INFINITE_DAY.. => i32::MAX,
+        _ if days <= -INFINITE_DAY => i32::MIN,
+        _ => days - EPOCH_DAYS,
     }
-    if micros != 0 || parts.is_empty() {
-        parts.push(format!(
-            "{}{}",
-            plus(follows_negative && micros > 0),
-            clock(micros)
-        ));
+}
+
+pub(super) fn binary_timestamp(micros: i64) -> i64 {
+    match micros {
+        INFINITE_TIME.. => i64::MAX,
+        _ => micros.saturating_sub(EPOCH_MICROS),
     }
-    parts.join(" ")
 }
 
 /// Respells an interval for the planner, which reads no clock: `-1:02:03` becomes `-1 hours -02 minutes -03 seconds`.

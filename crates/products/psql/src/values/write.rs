@@ -11,7 +11,7 @@ use datafusion::arrow::datatypes::{
     TimestampMicrosecondType,
 };
 use datafusion::arrow::util::display::array_value_to_string;
-use mainstem_sql::Cells;
+use mainstem_sql::{Cells, spelled};
 use mainstem_stdx::text::hex;
 use pgwire::api::Type;
 
@@ -28,10 +28,18 @@ pub(crate) struct Column {
 }
 
 impl Column {
-    pub(crate) fn new(values: &ArrayRef, zone: &Zone) -> Result<Self> {
-        let sent = type_of(values.data_type());
+    pub(crate) fn new(values: &ArrayRef, sent: Type, zone: &Zone) -> Result<Self> {
         let wanted = match (&sent, values.data_type()) {
-            (_, DataType::Dictionary(_, inner)) => return Self::new(&cast(values, inner)?, zone),
+            (_, DataType::Dictionary(_, inner)) => {
+                return Self::new(&cast(values, inner)?, sent, zone);
+            }
+            (_, DataType::Duration(unit)) => {
+                let days: ArrayRef =
+                    std::sync::Arc::new(mainstem_sql::durations_in_days(values, *unit)?);
+                return Self::new(&days, sent, zone);
+            }
+            // The text of a domain.
+            (_, text) if text.is_string() => DataType::Utf8,
             (_, DataType::Timestamp(_, zone)) => {
                 DataType::Timestamp(TimeUnit::Microsecond, zone.clone())
             }
@@ -74,10 +82,20 @@ impl Column {
     }
 
     fn elements(&self, row: usize) -> Result<Self> {
-        Self::new(&self.values.as_list::<i32>().value(row), &self.zone)
+        let all = self.values.as_list::<i32>().value(row);
+        Self::new(&all, type_of(all.data_type()), &self.zone)
+    }
+
+    fn stored_text(&self, row: usize) -> Option<&str> {
+        Some(self.values.as_string_opt::<i32>()?.value(row))
     }
 
     fn text(&self, row: usize) -> Result<String> {
+        match self.stored_text(row) {
+            Some(text) if text.contains('\0') => return Err(PsqlError::Nul),
+            Some(text) => return check_size(text.len()).map(|()| text.to_owned()),
+            None => {}
+        }
         Ok(match self.sent {
             Type::BOOL => if self.values.as_boolean().value(row) {
                 "t"
@@ -91,23 +109,17 @@ impl Column {
             Type::FLOAT4 => float(self.get::<Float32Type>(row), 6),
             Type::FLOAT8 => float(self.get::<Float64Type>(row), 15),
             Type::NUMERIC => array_value_to_string(&self.values, row)?,
-            Type::TEXT => match self.values.as_string::<i32>().value(row) {
-                text if text.contains('\0') => return Err(PsqlError::Nul),
-                text => check_size(text.len()).map(|()| text.to_owned())?,
-            },
+            Type::TIMESTAMP => time::local(self.get::<TimestampMicrosecondType>(row)),
             Type::BYTEA => {
                 let bytes = self.values.as_binary::<i32>().value(row);
                 check_size(bytes.len()).map(|()| format!("\\x{}", hex(bytes)))?
             }
-            Type::DATE => {
-                time::date(self.get::<Date32Type>(row), "").ok_or(PsqlError::TimeRange)?
-            }
+            Type::DATE => time::date(self.get::<Date32Type>(row)),
             Type::TIME => time::clock(self.get::<Time64MicrosecondType>(row)),
             Type::TIMESTAMPTZ => {
                 let instant = self.get::<TimestampMicrosecondType>(row);
                 // The rules of a zone have an end. After it, the same instant is shown in UTC.
                 time::timestamp(instant, self.zone.offset(instant).unwrap_or(0))
-                    .ok_or(PsqlError::TimeRange)?
             }
             Type::INTERVAL => {
                 let span = self.get::<IntervalMonthDayNanoType>(row);
@@ -132,17 +144,24 @@ impl Column {
             Type::FLOAT8 => out.put_f64(self.get::<Float64Type>(row)),
             Type::NUMERIC => numeric::write(&self.text(row)?, out),
             Type::TEXT | Type::JSON => out.put_slice(self.text(row)?.as_bytes()),
-            Type::BYTEA => out.put_slice(self.values.as_binary::<i32>().value(row)),
-            Type::DATE => {
-                let days = self.get::<Date32Type>(row).checked_sub(time::EPOCH_DAYS);
-                out.put_i32(days.ok_or(PsqlError::TimeRange)?);
+            Type::JSONB => {
+                out.put_u8(1);
+                out.put_slice(self.text(row)?.as_bytes());
             }
+            Type::UUID => {
+                let digits = format!("\\x{}", self.text(row)?.replace('-', ""));
+                out.put_slice(&spelled::bytes(&digits).unwrap_or_default());
+            }
+            Type::BYTEA => match self.stored_text(row) {
+                Some(text) => out.put_slice(&spelled::bytes(text).unwrap_or_default()),
+                None => out.put_slice(self.values.as_binary::<i32>().value(row)),
+            },
+            Type::DATE => out.put_i32(time::binary_date(self.get::<Date32Type>(row))),
             Type::TIME => out.put_i64(self.get::<Time64MicrosecondType>(row)),
-            Type::TIMESTAMPTZ => {
-                let micros = self
-                    .get::<TimestampMicrosecondType>(row)
-                    .checked_sub(time::EPOCH_MICROS);
-                out.put_i64(micros.ok_or(PsqlError::TimeRange)?);
+            Type::TIMESTAMP | Type::TIMESTAMPTZ => {
+                out.put_i64(time::binary_timestamp(
+                    self.get::<TimestampMicrosecondType>(row),
+                ));
             }
             Type::INTERVAL => {
                 let span = self.get::<IntervalMonthDayNanoType>(row);

@@ -14,6 +14,7 @@ pub(crate) mod next;
 pub(crate) mod secrets;
 mod store;
 pub(crate) mod trial;
+mod untyped;
 
 use mainstem_access::own_names;
 use mainstem_client::stored::StoredValueError;

@@ -86,7 +86,7 @@ pub(crate) fn properties(name: &str, definition: &Definition) -> Result<Properti
     let mut own = Properties::new();
     let mut options = match parse(&definition.statement)?.pop().map(|it| it.statement) {
         Some(Statement::CreateCapture { mut options, .. }) => {
-            source(&mut own, (name, definition.number), &mut options)?;
+            source(&mut own, (name, definition), &mut options)?;
             options
         }
         Some(Statement::CreateSink {
@@ -118,7 +118,7 @@ pub(crate) fn properties(name: &str, definition: &Definition) -> Result<Properti
 
 fn source(
     own: &mut Properties,
-    (name, number): (&str, u64),
+    (name, definition): (&str, &Definition),
     options: &mut WithOptions,
 ) -> Result<(), SqlError> {
     let systems = [
@@ -136,7 +136,14 @@ fn source(
         ],
     );
     // The number keeps it apart from the sources of other clusters, and from a dropped one.
-    let slot = format!("mainstem_{name:.30}_{number}");
+    let slot = format!("mainstem_{name:.30}_{}", definition.number);
+    let types = match definition.details {
+        Details::Connector {
+            has_exact_types: true,
+            ..
+        } => "exact",
+        _ => "debezium",
+    };
     let specific: &[(&str, &str)] = match system {
         System::Postgres => &[
             ("connector.class", "postgres-source"),
@@ -144,11 +151,13 @@ fn source(
             ("slot.name", &slot),
             ("publication.name", &slot),
             ("publish.via.partition.root", "true"),
+            ("types.mode", types),
         ],
         _ => &[
             ("connector.class", "mysql-source"),
             ("include.schema.changes", "false"),
             ("bigint.unsigned.handling.mode", "precise"),
+            ("enable.time.adjuster", "false"),
         ],
     };
     add(own, specific);

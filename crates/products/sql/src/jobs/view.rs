@@ -106,6 +106,10 @@ impl View {
         let topic = Self::topic(name, &mut options);
         let format = options.choose("format", &[("json", Format::Json), ("avro", Format::AVRO)])?;
         let flink = engine::OnFlink::take(&mut options)?;
+        let topics = match flink {
+            Some(_) => Arc::new(engine::portable(&query, &topics)?),
+            None => topics,
+        };
         let retention =
             options
                 .take("retention")

@@ -20,6 +20,15 @@ use super::{small, top, totals, unsupported};
 
 impl Walker {
     pub(super) fn aggregate(&mut self, aggregate: &Aggregate) -> Result<Fragment, SqlError> {
+        let mut groups = self.groups(aggregate)?;
+        // A result shows these in place of the keys of a collation.
+        if let Some(shown) = mainstem_dialect::meaning::representatives(aggregate) {
+            groups.add_unique(shown);
+        }
+        Ok(groups)
+    }
+
+    fn groups(&mut self, aggregate: &Aggregate) -> Result<Fragment, SqlError> {
         if aggregate
             .group_expr
             .iter()

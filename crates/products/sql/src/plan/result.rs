@@ -3,13 +3,18 @@
 use datafusion::arrow::datatypes::Schema;
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
-use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, cast};
+use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder};
+use mainstem_dialect::meaning::stored_as;
 use mainstem_dialect::tree::Tree;
 use mainstem_rows::schema::{Column, ColumnType, SYSTEM_COLUMNS, storage_type};
 use mainstem_syntax::error::SqlError;
 
-/// Returns the columns of a result. Fails if a topic can't store one of them.
-pub(crate) fn columns(schema: &Schema, never_null: &[usize]) -> Result<Vec<Column>, SqlError> {
+/// Returns the columns of a result, with the domains in `types`. Fails if a topic can't store one of them.
+pub(crate) fn columns(
+    schema: &Schema,
+    types: &[Option<ColumnType>],
+    never_null: &[usize],
+) -> Result<Vec<Column>, SqlError> {
     let (mut columns, mut names) = (Vec::new(), std::collections::BTreeSet::new());
     for (at, field) in schema.fields().iter().enumerate() {
         let name = field.name();
@@ -30,6 +35,10 @@ pub(crate) fn columns(schema: &Schema, never_null: &[usize]) -> Result<Vec<Colum
             let hint = "CAST it to BIGINT, DOUBLE, DECIMAL(p,s), TEXT or TIMESTAMP";
             return Err(SqlError::new(message).hint(hint));
         };
+        let own = types.get(at).cloned().flatten();
+        let column_type = own
+            .filter(|it| it.base() == column_type)
+            .unwrap_or(column_type);
         column_type
             .check()
             .map_err(|error| SqlError::new(format!("in column \"{name}\", {error}")))?;
@@ -52,7 +61,8 @@ pub(crate) fn storable(plan: LogicalPlan) -> Result<LogicalPlan> {
         match storage_type(field.data_type()) {
             Some(data_type) => {
                 is_storable = false;
-                cast(column, data_type).alias_qualified(qualifier.cloned(), field.name())
+                stored_as(column, field.data_type(), data_type)
+                    .alias_qualified(qualifier.cloned(), field.name())
             }
             None => column,
         }
@@ -82,7 +92,7 @@ fn with_storable_groups(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
             groups.map(
                 |(group, (qualifier, field))| match storage_type(field.data_type()) {
                     Some(data_type) if !matches!(group, Expr::GroupingSet(_)) => {
-                        cast(group.clone(), data_type)
+                        stored_as(group.clone(), field.data_type(), data_type)
                             .alias_qualified(qualifier.cloned(), field.name())
                     }
                     _ => group.clone(),

@@ -8,7 +8,7 @@ use datafusion::datasource::empty::EmptyTable;
 use datafusion::error::DataFusionError;
 use datafusion::sql::sqlparser::ast::Query;
 use mainstem_dialect::now::run_now;
-use mainstem_dialect::planner::{frame, planner};
+use mainstem_dialect::planner::{frame_in, planner};
 use mainstem_rows::schema::{TopicSchema, quoted};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
@@ -40,6 +40,7 @@ pub(crate) fn columns_over(
     if with_system_columns {
         hide_system_columns(&mut query);
     }
-    let frame = run_now(frame(&context, &query)).map_err(failed)?;
-    Ok(frame.schema().inner().clone())
+    super::declare_domains(&context, &query, topics);
+    let planned = run_now(frame_in(&context, &query, None));
+    Ok(planned.map_err(failed)?.result)
 }

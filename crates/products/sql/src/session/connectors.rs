@@ -19,8 +19,13 @@ use crate::limits::{CONNECTOR_NAME_MAX, CONNECTOR_RETRIES, CONNECTOR_WAIT, FIRST
 
 const NO_WORKER: &str = "a node runs it unless it has --connect off, and a worker if it has --connect HOST:PORT; see SHOW JOBS";
 
-/// The options that the offsets and the topics of a source depend on.
-const FIXED: [&str; 3] = ["connector.class", "topic.prefix", "tables.topic"];
+/// The options that the offsets, the topics and the keys of a source depend on.
+const FIXED: [&str; 4] = [
+    "connector.class",
+    "topic.prefix",
+    "tables.topic",
+    "types.mode",
+];
 
 impl Session {
     /// `None` if the statement isn't about a connector.
@@ -89,6 +94,7 @@ impl Session {
                 is_source: from.is_none(),
                 is_dropped: false,
                 rebuilds: None,
+                has_exact_types: from.is_none(),
             })
         };
         let placed = |error: SqlError| SqlError {

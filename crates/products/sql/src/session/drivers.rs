@@ -186,6 +186,7 @@ impl Session {
                 mainstem_syntax::statement::hide_system_columns(&mut query);
             }
             query.settings = None;
+            meaning::mark_domains(&mut query)?;
             mainstem_dialect::window::mark(&mut query)?;
             mainstem_dialect::meaning::fold_capitals(&planner.state(), &mut query).await;
             mainstem_dialect::nested::prepare(&mut query)?;
@@ -278,9 +279,9 @@ impl Session {
         Box::pin(async move {
             let zone = mainstem_dialect::zone::session_zone(self.time_zone.as_deref())?;
             let planned = mainstem_dialect::planner::frame_in(planner, query, zone).await;
-            let (frame, warnings) = planned.map_err(failed)?;
+            let planned = planned.map_err(failed)?;
+            let (frame, schema, warnings) = (planned.frame, planned.result, planned.warnings);
             only_reads(frame.logical_plan())?;
-            let schema = frame.schema().inner().clone();
             let work = async move |batches: &ScanBatches| {
                 let rows = query::execute(frame, &Budget::of_queries()).await?;
                 query::send_all(rows, batches, &Broken::default()).await

@@ -7,7 +7,7 @@ use futures::future::LocalBoxFuture;
 use mainstem_access::Operation;
 use mainstem_dialect::computed::parse;
 use mainstem_exec::result::Rows;
-use mainstem_rows::schema::{TopicSchema, identifier, storage_type};
+use mainstem_rows::schema::{ColumnType, TopicSchema, identifier, storage_type};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Name, ObjectKind};
 
@@ -79,7 +79,9 @@ impl Session {
                 true,
             ));
         }
-        let columns = TopicSchema::of_json(columns(&Schema::new(fields), &[])?).declarations();
+        let types = Vec::from_iter(result.fields().iter().map(|it| ColumnType::of_label(it)));
+        let columns =
+            TopicSchema::of_json(columns(&Schema::new(fields), &types, &[])?).declarations();
         let (all, mut topic) = (
             self.connected().await?.definitions.catalog().await?,
             name.to_owned(),

@@ -257,18 +257,9 @@ impl Session {
         let parsed = parse(&proposed.statement)?.pop().ok_or_else(unknown)?;
         let rows = self.rows_of(parsed.statement).await?;
         let rows = rows.ok_or_else(unknown)?;
-        let mut decoder = RowDecoder::declared(rows.clone());
-        if let Some(newest) = sample.newest() {
-            // The query itself reports a record that it can't read.
-            let _ = decoder
-                .prepare(&self.registry(), std::slice::from_ref(newest))
-                .await;
-            let _ = decoder.push(newest);
-        }
         let details = TopicDetails {
             is_inferred: true,
             left_out: proposed.left_out,
-            text_numbers: decoder.decimals_as_text(),
             ..TopicDetails::default()
         };
         let source = Definition {

@@ -13,7 +13,7 @@ use datafusion::sql::sqlparser::ast::{
 use mainstem_dialect::nested::array_elements;
 use mainstem_dialect::zone::{in_utc, session_zone};
 use mainstem_rows::encode::Cells;
-use mainstem_rows::schema::{TopicSchema, named};
+use mainstem_rows::schema::{ColumnType, Domain, TopicSchema, named};
 use mainstem_rows::shape::{element_type, map_parts};
 use mainstem_syntax::error::{ErrorClass, SqlError};
 use mainstem_syntax::statement::{Name, generated};
@@ -159,7 +159,14 @@ pub(crate) fn in_zone(
     let Some(zone) = session_zone(zone)? else {
         return Ok(rows);
     };
-    let row = DataType::Struct(target.arrow().fields().clone());
+    let local = Domain::LocalTimestamp.into();
+    let zoned = target.columns.iter().filter(|it| it.column_type != local);
+    let row = ColumnType::Row(
+        zoned
+            .map(|it| (it.name.clone(), it.column_type.clone()))
+            .collect(),
+    )
+    .arrow();
     rows.iter().map(|it| with_utc(it, &row, zone)).collect()
 }
 
@@ -206,6 +213,9 @@ pub(crate) fn rows_as_json(batch: &RecordBatch) -> Result<Vec<String>, ArrowErro
                 values,
                 &DataType::Timestamp(TimeUnit::Microsecond, zone.clone()),
             )?,
+            DataType::Duration(unit) => {
+                std::sync::Arc::new(crate::durations_in_days(values, *unit)?)
+            }
             _ => values.clone(),
         };
         columns.push((field.name(), values));

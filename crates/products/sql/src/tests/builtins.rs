@@ -54,8 +54,13 @@ fn check_queries(cases: &str, zone: Option<&str>) {
     check(cases, |expression| {
         let query =
             generated(&format!("SELECT {expression} AS v")).map_err(|error| error.message)?;
-        let batches =
-            runtime.block_on(async { frame_in(&context, &query, zone).await?.0.collect().await });
+        let batches = runtime.block_on(async {
+            frame_in(&context, &query, zone)
+                .await?
+                .frame
+                .collect()
+                .await
+        });
         Ok(last_value(
             &batches.map_err(|error| explain(&error, &[]).message)?[0],
         ))
@@ -87,8 +92,13 @@ fn a_function_takes_and_returns_arrays_with_brackets() {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .build()
         .unwrap();
-    let batches =
-        runtime.block_on(async { frame_in(&context, &query, None).await?.0.collect().await });
+    let batches = runtime.block_on(async {
+        frame_in(&context, &query, None)
+            .await?
+            .frame
+            .collect()
+            .await
+    });
     assert_eq!(last_value(&batches.unwrap()[0]).to_string(), "[1,2]");
 }
 
@@ -108,7 +118,7 @@ fn a_mixture_of_unrelated_types_warns() {
     ] {
         let (context, query) = (planner(), generated(text).unwrap());
         let planned = mainstem_dialect::now::run_now(frame_in(&context, &query, None));
-        let warnings = planned.expect(text).1.concat();
+        let warnings = planned.expect(text).warnings.concat();
         let is_right = wanted.map_or(warnings.is_empty(), |it| warnings.contains(it));
         assert!(is_right, "{text}: {warnings}");
     }

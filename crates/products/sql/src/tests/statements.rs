@@ -29,23 +29,30 @@ fn the_types_of_postgresql_stand_for_ours() {
         ("BOOLEAN", "BOOL"),
         ("INT", "SMALLINT; INT2; INT4; INTEGER; serial; SMALLSERIAL"),
         ("BIGINT", "INT8; BIGSERIAL"),
-        (
-            "DOUBLE",
-            "REAL; FLOAT; FLOAT(24); FLOAT4; FLOAT8; DOUBLE PRECISION",
-        ),
+        ("REAL", "REAL; FLOAT4"),
+        ("DOUBLE", "FLOAT; FLOAT(24); FLOAT8; DOUBLE PRECISION"),
         ("DECIMAL(5,0)", "NUMERIC(5); DEC(5,0)"),
+        ("BIGNUMERIC", "BIGNUMERIC; NUMERIC(39,2)"),
+        ("TEXT", "VARCHAR(20); CHAR; CHARACTER VARYING(20); BPCHAR"),
         (
             "TEXT",
-            "VARCHAR(20); CHAR; CHAR(2); CHARACTER(2); CHARACTER VARYING(20); BPCHAR; CITEXT",
+            "XML; INET; CIDR; MACADDR; TIME(3) WITH TIME ZONE; TIMETZ",
         ),
+        ("CHAR(2)", "CHAR(2); CHARACTER(2)"),
+        ("CITEXT", "citext"),
+        ("UUID", "UUID"),
+        ("JSON", "JSON"),
+        ("JSONB", "JSONB"),
+        ("BYTEA", "BYTEA"),
+        ("VARBIT", "BIT(3); VARBIT; BIT VARYING(9)"),
+        ("ARRAY<INT>", "INT[]"),
+        ("ARRAY<ARRAY<TEXT>>", "TEXT[][]"),
+        ("TIME", "TIME; TIME(3) WITHOUT TIME ZONE"),
+        ("INTERVAL", "INTERVAL"),
+        ("TIMESTAMP", "TIMESTAMPTZ; TIMESTAMP(2) WITH TIME ZONE"),
         (
-            "TEXT",
-            "UUID; JSON; JSONB; XML; INET; CIDR; MACADDR; BYTEA; INT[]; TEXT[][]",
-        ),
-        ("TEXT", "TIME; TIME(3) WITH TIME ZONE; TIMETZ; INTERVAL"),
-        (
-            "TIMESTAMP",
-            "TIMESTAMPTZ; TIMESTAMP(2) WITH TIME ZONE; TIMESTAMP(6) WITHOUT TIME ZONE",
+            "TIMESTAMP WITHOUT TIME ZONE",
+            "TIMESTAMP(6) WITHOUT TIME ZONE",
         ),
     ] {
         for written in theirs.split("; ") {
@@ -72,7 +79,7 @@ fn errors_point_at_their_place() {
         ),
         (
             "CREATE SOURCE o (id BIGNT)",
-            "1:21+5 type BIGNT isn't supported | types: BOOLEAN, INT, BIGINT, DOUBLE, DECIMAL(p,s), TEXT, TIMESTAMP, DATE, ARRAY<type>, ROW<name type, ...>, MAP<TEXT, type>",
+            "1:21+5 type BIGNT isn't supported | types: BOOLEAN, INT, BIGINT, REAL, DOUBLE, DECIMAL(p,s), TEXT, UUID, BYTEA, JSONB, TIMESTAMP, DATE, TIME, INTERVAL, ARRAY<type>, ROW<name type, ...>, MAP<TEXT, type>",
         ),
         (
             "CREATE SOURCE o (id INT)\nWITH (topc = 'o')",

@@ -3,7 +3,7 @@
 use mainstem_plugin::{Config, Kind, Schema, Value, logical};
 
 use super::{Mapping, debezium};
-use crate::cdc::forms::epoch_days;
+use crate::cdc::forms::{POSTGRES_TYPE, epoch_days};
 
 const SECOND: i64 = 1_000_000;
 const MINUTE: i64 = 60 * SECOND;
@@ -141,7 +141,7 @@ pub fn zoned_time() -> Mapping {
 }
 
 pub fn interval(config: &Config) -> Mapping {
-    if config.text("interval.handling.mode") == "string" {
+    if config.text("interval.handling.mode") == "string" || super::is_exact(config) {
         let parse = |text: &str| {
             if text.ends_with("infinity") {
                 return Some(text.into());
@@ -151,8 +151,11 @@ pub fn interval(config: &Config) -> Mapping {
                 "P{years}Y{months}M{days}DT{hours}H{minutes}M{seconds}S"
             )))
         };
-        return Mapping::of(debezium(Kind::String, "time.Interval"), "PT0S", parse)
-            .with_defaults("PT0S");
+        let schema = match debezium(Kind::String, "time.Interval") {
+            schema if super::is_exact(config) => schema.with_parameter(POSTGRES_TYPE, "INTERVAL"),
+            schema => schema,
+        };
+        return Mapping::of(schema, "PT0S", parse).with_defaults("PT0S");
     }
     let schema = debezium(Kind::Int64, "time.MicroDuration");
     let mapping = number(schema, "PT0S", |text| {

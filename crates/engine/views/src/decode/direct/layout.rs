@@ -230,7 +230,7 @@ impl Cell {
 
 impl Kind {
     fn of(column_type: &ColumnType) -> Option<Self> {
-        Some(match *column_type {
+        Some(match *column_type.as_read() {
             ColumnType::Boolean => Self::Boolean,
             ColumnType::Int => Self::Int,
             ColumnType::BigInt => Self::BigInt,

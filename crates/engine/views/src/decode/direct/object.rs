@@ -87,7 +87,10 @@ impl Reading<'_> {
     }
 
     pub(super) fn shortcut(&self, at: usize) -> Shortcut {
-        match (&self.topic.columns[at].column_type, &self.builders[at]) {
+        match (
+            self.topic.columns[at].column_type.as_read(),
+            &self.builders[at],
+        ) {
             _ if self.topic.has_null_marks() || self.mapping.origins()[at].meaning.is_some() => {
                 Shortcut::None
             }

@@ -26,6 +26,7 @@ pub(super) fn simple<'a>(
     meaning: Option<LogicalType>,
     column_type: &ColumnType,
 ) -> Option<ScalarValue<'a>> {
+    let column_type = column_type.as_read();
     match (cell, column_type, meaning) {
         (&FieldCell::Decimal(digits, scale), _, None) => number(digits, scale, column_type),
         (FieldCell::Text(text), ColumnType::Text, None) if !debezium::is_placeholder(text) => {

@@ -36,6 +36,9 @@ pub(crate) enum Details {
         /// During a `REBUILD`: the table that its task repairs, or `*` for all.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         rebuilds: Option<String>,
+        /// False for a source of release 0.5, whose consumers and sinks have Debezium's forms of its values.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        has_exact_types: bool,
     },
     /// A job that only lets Flink try a view.
     Trial {
@@ -64,10 +67,6 @@ pub(crate) struct TopicDetails {
     pub(crate) is_inferred: bool,
     /// For such a source: the warning for the fields of its records that have no column.
     pub(crate) left_out: Option<String>,
-    /// The inferred TEXT columns that their records' schema calls decimals.
-    pub(crate) text_numbers: Vec<String>,
-    /// Those that are enums in a captured database.
-    pub(crate) enums: Vec<String>,
     /// For a source that was created as a table without a key: the id of its topic, which `DROP TABLE` deletes.
     /// During a `DROP` with `DELETE TOPIC`, any source or table has it.
     pub(crate) own_topic: Option<String>,

@@ -15,6 +15,8 @@ pub(super) const PREVIOUS: FormatVersion = FormatVersion(1);
 /// The key of the entry that says in which version definitions are written. It isn't UTF-8, so it is no name.
 pub(super) const MARK: &[u8] = b"\xFFlevel";
 
+/// In version 1, the field that says that this release has written the statement. See [`super::untyped`].
+const HAS_DOMAINS: &str = "has_domains";
 /// Where a definition contains others.
 const INNER: [&str; 2] = ["/next/definition", "/trial/definition"];
 
@@ -46,8 +48,13 @@ fn read(stored: &[u8]) -> Result<Definition, StoredValueError> {
         return VERSION.decode(stored);
     }
     let mut value: Value = serde_json::from_slice(stored)?;
+    let has_domains = value[HAS_DOMAINS] == true;
     upgrade(&mut value);
-    Ok(Definition::deserialize(value)?)
+    let mut definition = Definition::deserialize(value)?;
+    if !has_domains {
+        super::untyped::respell(&mut definition);
+    }
+    Ok(definition)
 }
 
 /// Writes a definition in place of `old`, and keeps the fields that a later release has added to that one.
@@ -161,6 +168,7 @@ fn downgrade(definition: &Definition, value: &mut Value) {
             "aside": aside,
             "waits_for": definition.waits_for(),
             "is_since_release_5": is_recent,
+            HAS_DOMAINS: true,
             "is_on_flink": definition.is_on_flink(),
         }),
     );

@@ -315,6 +315,7 @@ const INSTANT: &str = "TIMESTAMP_LTZ(6)";
 fn type_name(of: &ColumnType, time: &str) -> String {
     match of {
         ColumnType::Text => "STRING".to_owned(),
+        ColumnType::Domain(domain) => type_name(domain.base(), time),
         ColumnType::Timestamp => time.to_owned(),
         ColumnType::Array(element) => format!("ARRAY<{}>", type_name(element, time)),
         ColumnType::Map(key, value) => {

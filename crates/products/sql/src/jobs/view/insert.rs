@@ -81,7 +81,7 @@ pub(super) fn fit(result: &TopicSchema, target: &TopicSchema) -> Result<Vec<usiz
                         .hint(format!("name each column with AS: {}", names.join(", "))),
                 );
             }
-            Some(found) if found.column_type != column.column_type => {
+            Some(found) if found.column_type.base() != column.column_type.base() => {
                 let (from, to) = (&column.column_type, &found.column_type);
                 return Err(SqlError::new(format!(
                     "\"{name}\" is {from} in the query, but {to} in the table"

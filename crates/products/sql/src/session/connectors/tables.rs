@@ -7,7 +7,7 @@ use mainstem_client::{LogTable, TableError};
 use mainstem_dialect::computed::parse;
 use mainstem_rows::guess::can_be_column;
 use mainstem_rows::limits::GUESSED_COLUMNS_MAX;
-use mainstem_rows::schema::{Column, ColumnType};
+use mainstem_rows::schema::{Column, ColumnType, Domain};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Statement;
 use mainstem_views::decode::{DescribedTable, described, widen};
@@ -77,9 +77,7 @@ impl Session {
                 if column.is_empty() {
                     let now = described(&value);
                     for (name, _) in readers.clone() {
-                        let causes = now.reals.iter().map(|it| (&**it, Cause::Real));
-                        let causes =
-                            causes.chain(stopped.clone().map(|it| ("", Cause::Stopped(it))));
+                        let causes = stopped.iter().map(|it| ("", Cause::Stopped(it.clone())));
                         let causes = causes.chain(outdated(catalog.get(name), &now));
                         found.extend(
                             causes.map(|(column, cause)| Difference::new(name, column, cause)),
@@ -103,8 +101,6 @@ impl Session {
                 for remark in remarks.keys() {
                     let (kind, column) = remark.split_once(' ').unwrap_or((remark, ""));
                     let cause = match kind {
-                        "order" => Cause::Order,
-                        "equality" => Cause::Equality,
                         "generated" => Cause::Generated,
                         "inherited" => Cause::Inherited,
                         _ => continue,
@@ -187,7 +183,7 @@ impl Session {
                 widen(&mut wide, &record.borrowed());
             }
             for (column, wider) in schema.columns.iter_mut().zip(wide.columns) {
-                if is_decimal(column) && is_decimal(&wider) {
+                if is_decimal(column) {
                     *column = wider;
                 }
             }
@@ -199,15 +195,14 @@ impl Session {
                 TopicDetails {
                     is_inferred: true,
                     left_out: proposed.left_out,
-                    text_numbers: table.text_numbers,
-                    enums: table.enums,
                     own_topic: None,
                 },
             )
         }))
     }
 
-    /// Gives the stored sources of captured tables the columns that those have gained, so that a new definition can use them.
+    /// Gives the stored sources of captured tables the columns that those have gained, and the domains of the others, so that a new
+    /// definition can use them.
     pub(in crate::session) async fn add_new_columns(
         &mut self,
         names: &[String],
@@ -219,22 +214,42 @@ impl Session {
                 continue;
             };
             let now = self.captured(name, catalog).await?.and_then(|it| it.schema);
-            let mut added = now.map(|it| it.columns).unwrap_or_default();
-            added.retain(|new| narrow.columns.iter().all(|old| old.name != new.name));
-            let Some(first) = added.first().map(|it| it.name.clone()) else {
-                continue;
-            };
-            let mut wide = narrow.clone();
-            wide.columns.extend(added);
-            if let Err(error) = Box::pin(self.widen(&(narrow, wide))).await {
+            let (mut wide, mut first) = (narrow.clone(), None);
+            for new in now.map(|it| it.columns).unwrap_or_default() {
+                let is_new = wide.columns.iter().all(|old| old.name != new.name);
+                let what = if is_new { "column" } else { "type of column" };
+                let column = format!("the new {what} {:?}", new.name);
+                match wide.columns.iter_mut().find(|old| old.name == new.name) {
+                    None => wide.columns.push(new),
+                    Some(old) if is_refined(&old.column_type, &new.column_type) => {
+                        old.column_type = new.column_type;
+                    }
+                    Some(_) => continue,
+                }
+                first.get_or_insert(column);
+            }
+            if let Some(first) = first
+                && let Err(error) = Box::pin(self.widen(&(narrow, wide))).await
+            {
                 self.warnings.push(format!(
-                    "views and sinks don't get the new column {first:?} of {name}, because {}",
+                    "views and sinks don't get {first} of {name}, because {}",
                     error.message
                 ));
             }
         }
         Ok(())
     }
+}
+
+/// True if a column keeps its values, and only their rules change. Example: an enum has a new label.
+fn is_refined(old: &ColumnType, new: &ColumnType) -> bool {
+    old != new && old.portable() == new.flat().portable()
+}
+
+fn keeps_equality(domain: &Domain) -> bool {
+    use Domain::{Collated, Json, LocalTimestamp, Real, Uuid};
+    matches!(domain, Collated(_) | Json | LocalTimestamp | Real | Uuid)
+        && !domain.has_loose_equality()
 }
 
 /// The columns in which the source that was stored for a table's views differs from the table.
@@ -259,6 +274,12 @@ fn outdated<'a>(stored: Option<&Definition>, now: &'a DescribedTable) -> Vec<(&'
                         return None;
                     }
                     (Some(old), new) if old == new => return None,
+                    // Most tables of release 0.5 have such a column, and its values are as equal as before.
+                    (Some(old), ColumnType::Domain(new))
+                        if old == new.base() && keeps_equality(new) =>
+                    {
+                        return None;
+                    }
                     (_, new) => Cause::Retyped(new.clone()),
                 };
                 Some((&*new.field, cause))

@@ -322,15 +322,16 @@ fn a_bad_row_leaves_the_other_rows_of_its_key_alone() {
 }
 
 #[test]
-fn a_row_that_json_cannot_hold_is_rejected() {
+fn a_time_after_the_year_9999_keeps_its_row() {
     let mut view = Running::new("SELECT id, to_timestamp_micros(k) AS at FROM a");
     view.step(&records("a", &[r#"{"id":1,"k":0}"#]));
     view.step(&records(
         "a",
         &[r#"{"id":1,"k":9e18}"#, r#"{"id":2,"k":0}"#],
     ));
-    assert_eq!(view.rows.keys().collect::<Vec<_>>(), [r#"{"id":2}"#]);
-    assert_eq!(view.rejected.len(), 1);
+    let far = &view.rows[r#"{"id":1}"#];
+    assert!(far.contains("287168-08-24T16:00:00Z"), "{far}");
+    assert_eq!((view.rows.len(), view.rejected.len()), (2, 0));
 }
 
 #[test]

@@ -98,7 +98,7 @@ fn nested_types_are_parsed_and_shown() {
         ),
         (
             "STRUCT(a MAP(INT8, UUID))[]",
-            "ARRAY<ROW<a MAP<BIGINT, TEXT>>>",
+            "ARRAY<ROW<a MAP<BIGINT, UUID>>>",
         ),
         ("ARRAY<INT>>", "the type has one \">\" too many"),
         ("ROW<a INT, A INT>", "field \"a\" appears twice"),

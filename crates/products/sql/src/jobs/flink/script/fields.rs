@@ -42,7 +42,9 @@ pub(super) fn value(field: &str, of: &ColumnType, topic: &TopicSchema) -> String
         )
     };
     match of {
-        ColumnType::Text => field.clone(),
+        ColumnType::Text | ColumnType::Time | ColumnType::Interval | ColumnType::Domain(_) => {
+            field.clone()
+        }
         ColumnType::Int | ColumnType::BigInt => format!(
             "CASE WHEN {field} NOT LIKE '%.%' OR REGEXP({field}, '\\.0*$') THEN TRY_CAST({field} AS {wanted}) END"
         ),
