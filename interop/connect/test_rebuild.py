@@ -366,3 +366,22 @@ def test_a_rebuild_repairs_a_captured_table_and_the_copy_of_a_database(node, pos
     assert "repaired keys: 1," in rebuild(node, "shop.copy")
     eventually("the repair", target.rows, expected)
     assert "repaired keys: 0," in rebuild(node, "shop")
+
+
+@against(DATABASES)
+def test_the_null_group_is_in_the_table(node, target, eventually):
+    cities = "SELECT nullif(city, 'Oslo') AS city, sum(amount) AS total FROM orders GROUP BY 1"
+    shop = Shop(node, target, eventually, cities)
+    for query in [
+        "SELECT nullif(id % 3, 0) AS third, count(*) AS n FROM orders GROUP BY 1",
+        "SELECT city, nullif(kind, 'a') AS kind, sum(amount) AS total FROM orders GROUP BY 1, 2 HAVING sum(amount) % 2 = 0",
+        cities,
+    ]:
+        shop.order(5)
+        shop.settle(f"new rows before {query}")
+        node.run("reconcile", "s")
+        assert shop.replace(query) == ""
+        shop.settle(query)
+    target.sql("UPDATE copy SET total = -1")
+    rebuild(node, "s")
+    shop.settle("the repair")

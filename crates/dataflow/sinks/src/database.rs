@@ -23,6 +23,7 @@ mod job;
 mod literal;
 pub(crate) mod mysql;
 mod mysql_kind;
+mod null_keys;
 pub(crate) mod old_positions;
 pub(crate) mod plan;
 mod pool;

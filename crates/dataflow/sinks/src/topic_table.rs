@@ -316,10 +316,13 @@ impl TopicTable {
             };
             self.removal = Removal::Begun { is_bare };
         }
+        let rows = by_row(table, changes)?;
+        let is_staging = self.is_refilling() && self.table()?.name != table.name;
+        database.allow_null_keys((table, is_staging), &rows).await?;
         if self.is_refilling() && positions.is_some() {
             database.forget_other_topics(&self.job).await?;
         }
-        let (tables, rows) = (std::slice::from_ref(&*table), by_row(table, changes)?);
+        let tables = std::slice::from_ref(&*table);
         let stored = match positions {
             Some(positions) => database.commit(tables, &rows, positions).await,
             None => database.write_part(tables, &rows).await,
@@ -339,12 +342,10 @@ impl TopicTable {
             (Ok(()), Removal::Begun { is_bare }) => *is_bare &= rows.is_empty(),
             _ => {}
         }
-        if stored.is_ok() && positions.is_some() && self.is_refilling() {
+        if stored.is_ok() && positions.is_some() && is_staging {
             let mut own = self.table()?;
-            if own.name != table.name {
-                database.swap((&self.job, &mut own)).await?;
-                *table = own;
-            }
+            database.swap((&self.job, &mut own)).await?;
+            *table = own;
         }
         stored
     }

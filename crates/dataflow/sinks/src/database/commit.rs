@@ -9,7 +9,7 @@ use super::action::Action;
 use super::dialect::DatabaseDialect;
 use super::plan::{self, Row, RowChange, Statement, Step};
 use super::table::Table;
-use super::{Driver, end, postgres, sqlite};
+use super::{Driver, end, null_keys, postgres, sqlite};
 use crate::error::mysql_codes;
 use crate::limits::{COMMIT_ATTEMPTS, REFUSED_MAX, SEARCH_MAX_WAIT};
 use crate::{RefusedRow, SinkError};
@@ -227,6 +227,9 @@ async fn run(
     // Deletes don't show the columns, so they can't create a table.
     if !statement.action.has_row() && statement.table.found.is_empty() {
         return Ok(());
+    }
+    if statement.action == Action::Replace && !statement.nulls.is_empty() {
+        return null_keys::replace(driver, statement, rows).await;
     }
     let changed = driver.run(statement, rows).await?;
     if statement.action == Action::Patch && changed < rows.len() {

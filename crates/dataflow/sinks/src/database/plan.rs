@@ -31,12 +31,14 @@ pub(crate) struct Row<'a> {
     pub(super) cells: Cow<'a, [DatabaseValue<'a>]>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Statement<'a> {
     pub(super) table: &'a Table,
     pub(super) action: Action,
     /// The columns whose cells are the parameters.
     pub(super) columns: Vec<usize>,
+    /// The columns of the key that are NULL in all its rows.
+    pub(super) nulls: Vec<usize>,
 }
 
 #[derive(Debug)]
@@ -51,6 +53,7 @@ struct Form {
     table: usize,
     action: Action,
     unchanged: Vec<usize>,
+    nulls: Vec<usize>,
 }
 
 /// The net effect of the changes.
@@ -86,7 +89,7 @@ fn net_of<'a>(
         for of_key in order.chunk_by(|a, b| compare(a, b).is_eq()) {
             reduce(changes, of_key, |round, row| {
                 rounds
-                    .entry((round, Form::of(changes, &row)))
+                    .entry((round, Form::of(tables, changes, &row)))
                     .or_default()
                     .push(row);
             });
@@ -108,7 +111,10 @@ pub(super) fn history<'a>(tables: &'a [Table], changes: &'a [RowChange<'a>]) -> 
     let mut keys = BTreeSet::new();
     for (at, change) in changes.iter().enumerate() {
         let row = Row::of(changes, at);
-        let (form, key) = (Form::of(changes, &row), Vec::from_iter(key(tables, change)));
+        let (form, key) = (
+            Form::of(tables, changes, &row),
+            Vec::from_iter(key(tables, change)),
+        );
         let is_repeated = change.action != Action::Insert && keys.contains(&key);
         match runs.last_mut() {
             Some((last, rows)) if *last == form && !is_repeated => rows.push(row),
@@ -200,7 +206,7 @@ impl<'a> Row<'a> {
 }
 
 impl Form {
-    fn of(changes: &[RowChange<'_>], row: &Row<'_>) -> Self {
+    fn of(tables: &[Table], changes: &[RowChange<'_>], row: &Row<'_>) -> Self {
         let RowChange { table, action, .. } = changes[row.change];
         let is_unchanged = |at: &usize| matches!(row.cells[*at], DatabaseValue::Unchanged);
         let unchanged: Vec<usize> = (0..row.cells.len()).filter(is_unchanged).collect();
@@ -209,16 +215,21 @@ impl Form {
             Action::Upsert if !unchanged.is_empty() => Action::Patch,
             other => other,
         };
+        let key = tables[table].key.iter().copied();
         Self {
             table,
             action,
             unchanged,
+            nulls: key
+                .filter(|at| matches!(row.cells[*at], DatabaseValue::Null))
+                .collect(),
         }
     }
 
     fn step<'a>(self, tables: &'a [Table], rows: Vec<Row<'a>>) -> Step<'a> {
         let mut statement = Statement::new(&tables[self.table], self.action);
         statement.columns.retain(|at| !self.unchanged.contains(at));
+        statement.nulls = self.nulls;
         Step { statement, rows }
     }
 }
@@ -234,11 +245,12 @@ impl<'a> Statement<'a> {
             table,
             action,
             columns,
+            nulls: Vec::new(),
         }
     }
 
     pub(super) fn sql(&self) -> String {
-        self.table.change(self.action, &self.columns)
+        self.table.change(self.action, &self.columns, &self.nulls)
     }
 }
 

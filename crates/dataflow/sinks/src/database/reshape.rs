@@ -13,7 +13,7 @@ use super::retype::is_same;
 use super::scan::{text_literal, texts};
 use super::table::{Column, RowColumn, Table};
 use super::writers::split;
-use crate::limits::DEFINITION_MAX_WAIT;
+use crate::limits::{DEFINITION_MAX_WAIT, MYSQL_KEY_BYTES};
 use crate::{SinkError, TableCopyJob, TableRefill};
 
 /// Each has the clause or statement that drops a unique index, and one of its columns. `$1` is the table.
@@ -73,7 +73,16 @@ impl Reshape {
                 declared.is_some_and(|it| is_same(&found.data_type, &it))
             });
             let wanted = table.declared_type(column).unwrap_or(wanted);
-            (is_own && !is_same(&found.data_type, &wanted)).then(|| (found.clone(), wanted))
+            // A column that was the whole key of a still earlier version is too long for a part of one.
+            let is_too_long = !has_key
+                && table.dialect == Mysql
+                && wanted.starts_with("VARCHAR(")
+                && is_same(
+                    &found.data_type,
+                    &format!("VARCHAR({})", MYSQL_KEY_BYTES / 4),
+                );
+            ((is_own || is_too_long) && !is_same(&found.data_type, &wanted))
+                .then(|| (found.clone(), wanted))
         });
         Ok(Self {
             earlier,
@@ -85,6 +94,80 @@ impl Reshape {
             retyped: retyped.collect(),
             lacks_columns: table.check_columns().is_err(),
         })
+    }
+
+    /// Changes the primary key of these rows to a unique index, which can hold NULL. `None` if the table has no such primary key.
+    pub(super) async fn for_nulls(
+        driver: &mut dyn Driver,
+        table: &Table,
+    ) -> Result<Option<Self>, SinkError> {
+        let (mut earlier, key) = (unique_indexes(driver, table).await?, key_of(table));
+        earlier.retain(|_, it| it.is_primary && it.columns == key);
+        Ok((!earlier.is_empty()).then(|| Self {
+            earlier,
+            key: Key::new(),
+            // SQLite couldn't drop such a constraint again, so it gets an index of its own.
+            added_key: (table.dialect != Sqlite).then_some("UNIQUE"),
+            retyped: Vec::new(),
+            lacks_columns: false,
+        }))
+    }
+
+    /// Applies [`Self::for_nulls`]. The table keeps its rows.
+    pub(super) async fn apply_to_rows(
+        &self,
+        driver: &mut dyn Driver,
+        table: &Table,
+    ) -> Result<(), SinkError> {
+        let (name, mut all) = (&table.quoted, Vec::new());
+        match table.dialect {
+            Postgres => {
+                all = self.in_postgres(table);
+                // A published table without a primary key would reject updates.
+                all.push(format!("ALTER TABLE {name} REPLICA IDENTITY FULL"));
+            }
+            Sqlite => {
+                let mut new = self.in_sqlite(driver, table).await?;
+                // The rows return before the triggers do.
+                let rest = new.split_off(2);
+                let columns = table.found.iter().map(|it| Sqlite.quote(&it.name));
+                let columns = Vec::from_iter(columns).join(", ");
+                all.push(format!(
+                    "CREATE TABLE mainstem_rows AS SELECT {columns} FROM {name}"
+                ));
+                all.extend(new);
+                all.push(format!(
+                    "INSERT INTO {name} ({columns}) SELECT * FROM mainstem_rows; DROP TABLE mainstem_rows"
+                ));
+                let index = Sqlite.quote(&format!("mainstem_key_{}", table.name));
+                let key = table.names(&table.key);
+                all.push(format!("CREATE UNIQUE INDEX {index} ON {name} ({key})"));
+                all.extend(rest);
+            }
+            Mysql => {
+                let mut clauses = vec!["DROP PRIMARY KEY".to_owned()];
+                let shown = texts(driver, &format!("SHOW FULL COLUMNS FROM {name}")).await?;
+                for [column, data_type, collation, _, key, default, extra] in shown {
+                    if key != "PRI" {
+                        continue;
+                    } else if !(default + &extra).is_empty() {
+                        let why = format!("its column {column} would lose its default");
+                        return Err(SinkError::Unalterable { why });
+                    }
+                    let word = if collation.is_empty() { "" } else { "COLLATE" };
+                    let column = Mysql.quote(&column);
+                    clauses.push(format!(
+                        "MODIFY {column} {data_type} {word} {collation} NULL"
+                    ));
+                }
+                clauses.extend(self.key_clause(table).map(|it| format!("ADD {it}")));
+                all.push(format!("ALTER TABLE {name} {}", clauses.join(", ")));
+            }
+        }
+        for statement in all {
+            driver.script(&statement).await?;
+        }
+        Ok(())
     }
 
     pub(super) fn has_key_of(&self, old: &Table) -> bool {

@@ -289,7 +289,11 @@ impl Rows {
 
 /// The condition for a key, from its quoted columns and their literals.
 pub(super) fn condition(key: &[(String, String)]) -> String {
-    format!("({})", pairs(key, " AND "))
+    let tests = key.iter().map(|(name, value)| match value.as_str() {
+        "NULL" => format!("{name} IS NULL"),
+        _ => format!("{name} = {value}"),
+    });
+    format!("({})", Vec::from_iter(tests).join(" AND "))
 }
 
 fn pairs(all: &[(String, String)], separator: &str) -> String {

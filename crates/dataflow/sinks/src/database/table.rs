@@ -339,26 +339,32 @@ impl Table {
 
     /// The statement that changes rows. In PostgreSQL, each parameter is an array with the texts of a column. In SQLite, it's a cell of one row.
     /// The driver for MySQL writes its own statements.
-    pub(super) fn change(&self, action: Action, columns: &[usize]) -> String {
+    pub(super) fn change(&self, action: Action, columns: &[usize], nulls: &[usize]) -> String {
         let table = &self.quoted;
         let source = |keyword| match self.dialect {
             DatabaseDialect::Postgres => format!(" {keyword} {}", unnest(columns.len())),
             _ => String::new(),
         };
         let (mut cells, mut key, mut others) = (Vec::new(), Vec::new(), Vec::new());
+        let mut is_row = Vec::new();
         for (parameter, at) in columns.iter().enumerate() {
             // The new key of a move follows the old one, and counts as other columns.
             let column = &self.columns[at % self.columns.len()];
             let cell = self.parameter(parameter, column);
-            let group = if self.key.contains(at) {
-                &mut key
+            let name = self.dialect.quote(&column.name);
+            if self.key.contains(at) {
+                is_row.push(match (nulls.contains(at), self.dialect) {
+                    (false, _) => format!("old.{name} = {cell}"),
+                    (true, DatabaseDialect::Postgres) => format!("old.{name} IS NULL"),
+                    (true, _) => format!("old.{name} IS {cell}"),
+                });
+                key.push(format!("{name} = {cell}"));
             } else {
-                &mut others
-            };
-            group.push(format!("{} = {cell}", self.dialect.quote(&column.name)));
+                others.push(format!("{name} = {cell}"));
+            }
             cells.push(cell);
         }
-        let is_row = list(key.iter().map(|pair| format!("old.{pair}")), " AND ");
+        let is_row = is_row.join(" AND ");
         let rows = match self.dialect {
             DatabaseDialect::Postgres => format!(
                 "OVERRIDING SYSTEM VALUE SELECT {}{}",

@@ -54,6 +54,8 @@ pub struct Database {
     skips_tables: bool,
     /// Keeps the source of this sink from capturing the tables that it creates.
     pub(super) comment: Option<String>,
+    /// See [`Self::allow_null_keys`], which tries once.
+    pub(super) has_seen_null_key: bool,
 }
 
 impl Database {
@@ -106,6 +108,7 @@ impl Database {
             mysql: None,
             skips_tables: false,
             comment: None,
+            has_seen_null_key: false,
         })
     }
 

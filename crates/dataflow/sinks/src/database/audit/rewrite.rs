@@ -12,6 +12,7 @@ use crate::database::cell::DatabaseValue;
 use crate::database::commit::{Commit, Seal};
 use crate::database::dialect::DatabaseDialect;
 use crate::database::end;
+use crate::database::null_keys::{allow_alone, has_null_key};
 use crate::database::plan::RowChange;
 use crate::database::saved::{Rows, condition};
 use crate::database::scan::literal;
@@ -56,6 +57,15 @@ impl Audit {
                         action,
                         ..change.clone()
                     });
+                }
+            }
+            let mut rows = repeated.iter();
+            if let Some(first) = rows.find(|it| has_null_key(&tables[it.table], it)) {
+                let table = &mut tables[first.table];
+                allow_alone(&mut *self.driver, table).await?;
+                table.found = self.driver.columns(table).await?.into();
+                if let Some(audited) = self.tables.get_mut(&table.name) {
+                    audited.found = table.found.clone();
                 }
             }
             let (key_tables, deletes) = self.deletes(&others).await?;

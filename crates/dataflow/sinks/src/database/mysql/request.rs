@@ -3,6 +3,7 @@
 use super::literal::Literals;
 use crate::SinkError;
 use crate::database::action::Action;
+use crate::database::cell::DatabaseValue;
 use crate::database::dialect::DatabaseDialect;
 use crate::database::plan::{Row, Statement};
 use crate::error::mysql_codes;
@@ -145,8 +146,10 @@ fn pairs(
 ) -> Result<(), SinkError> {
     for (index, parameter) in parameters.iter().enumerate() {
         out.extend((index > 0).then_some(separator));
-        out.extend([&*parameter.name, " = "]);
-        parameter.literals.write(&row.cells[parameter.at], out)?;
+        let cell = &row.cells[parameter.at];
+        let is_null_test = separator == " AND " && *cell == DatabaseValue::Null;
+        out.extend([&*parameter.name, if is_null_test { " IS " } else { " = " }]);
+        parameter.literals.write(cell, out)?;
     }
     Ok(())
 }
