@@ -58,6 +58,9 @@ pub(crate) struct Output {
     pub(crate) warnings: Vec<String>,
     #[cfg(feature = "products")]
     pub(crate) types: Vec<(String, mainstem_rows::guess::InferredType)>,
+    /// The columns whose texts only look like numbers.
+    #[cfg(feature = "products")]
+    pub(crate) codes: Vec<String>,
 }
 
 /// Where an input comes from.

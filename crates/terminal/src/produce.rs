@@ -351,6 +351,13 @@ impl<'a> Sender<'a> {
         self.progress.suspend(|| warn(warning));
     }
 
+    /// Fails if the checked input would change the meaning of a column of the topic.
+    pub fn check_columns(&self) -> Result<(), TerminalError> {
+        #[cfg(feature = "products")]
+        self.columns.check(self.options)?;
+        Ok(())
+    }
+
     /// Says which columns the input has. For standard input it does so only if SQL needs to be told.
     pub fn report_columns(&mut self) {
         #[cfg(feature = "products")]

@@ -22,7 +22,33 @@ const COMPOUND_FILE: [u8; 4] = [0xd0, 0xcf, 0x11, 0xe0];
 /// The ends of the names of the parts that calamine keeps in memory, besides the shared strings.
 const METADATA: [&str; 4] = ["styles.xml", "theme1.xml", "workbook.xml", ".rels"];
 
-pub(crate) fn open(file: File) -> Result<Book, WorkbookError> {
+/// What any part of a workbook has. Each of them takes another pass over the sheet.
+#[derive(Default)]
+pub(crate) struct Features {
+    pub(crate) has_merges: bool,
+    pub(crate) has_sums: bool,
+    /// The end of the last bytes, where a word may start.
+    tail: Vec<u8>,
+}
+
+impl io::Write for Features {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        const MERGES: &str = "mergeCells";
+        self.tail.extend_from_slice(bytes);
+        let has = |word: &str| memchr::memmem::find(&self.tail, word.as_bytes()).is_some();
+        self.has_merges |= has(MERGES);
+        self.has_sums |= has("SUM(") || has("SUBTOTAL(");
+        self.tail
+            .drain(..self.tail.len().saturating_sub(MERGES.len()));
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+pub(crate) fn open(file: File) -> Result<(Book, Features), WorkbookError> {
     let mut start = [0; 4];
     file.read_exact_at(&mut start, 0).map_err(XlsxError::Io)?;
     let input = BufReader::new(file);
@@ -37,11 +63,12 @@ pub(crate) fn open(file: File) -> Result<Book, WorkbookError> {
         return Err(WorkbookError::NoSheets);
     }
     // calamine stops before the end of a part, so it never verifies the checksum.
+    let mut features = Features::default();
     for index in 0..archive.len() {
         let mut part = archive.by_index(index).map_err(XlsxError::Zip)?;
-        io::copy(&mut part, &mut io::sink()).map_err(XlsxError::Io)?;
+        io::copy(&mut part, &mut features).map_err(XlsxError::Io)?;
     }
-    Ok(Book::new(archive.into_inner())?)
+    Ok((Book::new(archive.into_inner())?, features))
 }
 
 /// Enforces the limits. Returns false if no part belongs to a workbook.

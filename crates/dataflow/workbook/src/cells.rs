@@ -49,9 +49,7 @@ impl Findings {
                 Problem::MissingResult => {
                     "a formula without a saved result, which counts as an empty cell: open the workbook in a spreadsheet program, and save it"
                 }
-                Problem::Total => {
-                    "the total of a column, and that row is sent as a record: delete it, or a sum counts its values twice"
-                }
+                Problem::Total => "the total of a column, so that row is left out",
                 Problem::InexactInteger => {
                     "a number beyond 2^53, whose last digits may be rounded: store identifiers as text"
                 }

@@ -13,7 +13,7 @@
 
 use crate::cells::cell_name;
 use crate::error::WorkbookError;
-use crate::sheet::{Cell, Row};
+use crate::row::{Cell, Row};
 use crate::{ReadOptions, SheetEvent};
 
 /// Removes the rows above the header, unless an option says where the table starts. Returns a warning if it has removed any, or if the

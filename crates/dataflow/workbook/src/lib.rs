@@ -8,6 +8,8 @@ mod cells;
 mod error;
 mod layout;
 mod limits;
+mod merges;
+mod row;
 mod sheet;
 mod totals;
 
@@ -54,7 +56,7 @@ pub fn read(
     options: ReadOptions<'_>,
     take: &mut dyn FnMut(SheetEvent) -> bool,
 ) -> Result<(), WorkbookError> {
-    let mut book = archive::open(file)?;
+    let (mut book, features) = archive::open(file)?;
     let (name, warning) = sheet::choose(&mut book, options.sheet)?;
     if let Some(warning) = warning {
         take(SheetEvent::Warning(warning));
@@ -62,7 +64,7 @@ pub fn read(
     let Some(name) = name else {
         return Ok(());
     };
-    let mut rows = Rows::new(&mut book, &name, options)?;
+    let mut rows = Rows::new(&mut book, &name, options, &features)?;
     let mut sample = Vec::new();
     while sample.len() < SAMPLE_ROWS
         && let Some(row) = rows.next_row()?
@@ -83,7 +85,7 @@ pub fn read(
     }
     let (mut findings, needs_formulas) = rows.finish();
     // calamine returns either the style of a cell or its formula, so this takes a second pass.
-    if needs_formulas {
+    if needs_formulas && !features.has_sums {
         sheet::check_formulas(&mut book, &name, options, &mut findings)?;
     }
     for warning in findings.warnings() {

@@ -1,35 +1,17 @@
-//! Chooses the sheet, and streams its cells as rows. A row holds only the cells that have a value.
+//! Chooses the sheet, and streams its cells as rows.
+
+use std::collections::BTreeSet;
 
 use calamine::{DataRef, Reader, SheetType, SheetVisible, XlsxCellReader};
 
 use crate::ReadOptions;
-use crate::archive::{Book, Input};
+use crate::archive::{Book, Features, Input};
 use crate::cells::{Conventions, Findings, Position, Problem, cell_name};
 use crate::error::WorkbookError;
 use crate::limits::SHEETS_SHOWN;
-use crate::totals::{Sums, is_total};
-
-pub(crate) struct Row {
-    /// Counted from 0.
-    pub(crate) index: u32,
-    /// From left to right. It is never empty.
-    pub(crate) cells: Vec<Cell>,
-}
-
-pub(crate) struct Cell {
-    /// Counted from 0.
-    pub(crate) column: u32,
-    pub(crate) text: String,
-    /// True if the workbook stores the value as text, and not as a number, date or boolean.
-    pub(crate) is_string: bool,
-}
-
-impl Row {
-    /// As Excel shows it.
-    pub(crate) fn number(&self) -> u64 {
-        u64::from(self.index) + 1
-    }
-}
+use crate::merges::Merges;
+use crate::row::{Cell, Row};
+use crate::totals::is_total;
 
 pub(crate) struct Rows<'a> {
     reader: XlsxCellReader<'a, Input>,
@@ -40,7 +22,9 @@ pub(crate) struct Rows<'a> {
     open: Option<(Row, usize)>,
     has_ended: bool,
     has_empty_cells: bool,
-    sums: Sums,
+    /// The indexes of the rows with totals.
+    totals: BTreeSet<u32>,
+    merges: Merges,
     findings: Findings,
 }
 
@@ -49,7 +33,17 @@ impl<'a> Rows<'a> {
         book: &'a mut Book,
         name: &str,
         options: ReadOptions<'a>,
+        features: &Features,
     ) -> Result<Self, WorkbookError> {
+        let mut findings = Findings::default();
+        let totals = match features.has_sums {
+            true => check_formulas(book, name, options, &mut findings)?,
+            false => BTreeSet::new(),
+        };
+        let merged = match features.has_merges {
+            true => book.merge_cells_by_sheet_name(name)?,
+            false => Vec::new(),
+        };
         let conventions = Conventions {
             is_1904: book.has_1904_epoch(),
             decimal_comma: options.decimal_comma,
@@ -62,8 +56,9 @@ impl<'a> Rows<'a> {
             open: None,
             has_ended: false,
             has_empty_cells: false,
-            sums: Sums::default(),
-            findings: Findings::default(),
+            totals,
+            merges: Merges::new(merged),
+            findings,
         })
     }
 
@@ -72,6 +67,19 @@ impl<'a> Rows<'a> {
     }
 
     pub(crate) fn next_row(&mut self) -> Result<Option<Row>, WorkbookError> {
+        while let Some(mut row) = self.next_stored_row()? {
+            self.merges.apply(&mut row);
+            let bytes: usize = row.cells.iter().map(|it| it.text.len()).sum();
+            if bytes > self.options.row_bytes_max {
+                return Err(WorkbookError::RowTooLong { row: row.number() });
+            } else if !row.cells.is_empty() && !self.totals.contains(&row.index) {
+                return Ok(Some(row));
+            }
+        }
+        Ok(None)
+    }
+
+    fn next_stored_row(&mut self) -> Result<Option<Row>, WorkbookError> {
         while let Some((index, cell)) = self.next_value()? {
             let finished = self.open.take_if(|(row, _)| row.index != index);
             let cells = Vec::new();
@@ -110,9 +118,6 @@ impl<'a> Rows<'a> {
                 self.findings.add(problem, position);
             }
             self.has_empty_cells |= matches!(cell.get_value(), DataRef::Empty);
-            if let DataRef::Float(number) = cell.get_value() {
-                self.sums.add(position.1, *number);
-            }
             if !text.trim().is_empty() {
                 let (row, column) = position;
                 let is_string = matches!(
@@ -125,6 +130,7 @@ impl<'a> Rows<'a> {
                         column,
                         text,
                         is_string,
+                        is_number: matches!(cell.get_value(), DataRef::Float(_) | DataRef::Int(_)),
                     },
                 )));
             }
@@ -135,7 +141,7 @@ impl<'a> Rows<'a> {
 
     /// Also returns whether [`check_formulas`] may find something. A formula without a result is stored as a cell without a value.
     pub(crate) fn finish(self) -> (Findings, bool) {
-        (self.findings, self.has_empty_cells || self.sums.has_match)
+        (self.findings, self.has_empty_cells)
     }
 }
 
@@ -143,25 +149,26 @@ fn is_skipped((row, _): Position, options: ReadOptions<'_>) -> bool {
     u64::from(row) < options.skipped_rows.unwrap_or(0)
 }
 
-/// Finds totals, and missing results. Libraries such as openpyxl write formulas, but don't calculate them.
+/// Returns the rows with totals, and finds missing results. Libraries such as openpyxl write formulas, but don't calculate them.
 pub(crate) fn check_formulas(
     book: &mut Book,
     name: &str,
     options: ReadOptions<'_>,
     findings: &mut Findings,
-) -> Result<(), WorkbookError> {
-    let mut reader = book.worksheet_cells_reader(name)?;
+) -> Result<BTreeSet<u32>, WorkbookError> {
+    let (mut reader, mut totals) = (book.worksheet_cells_reader(name)?, BTreeSet::new());
     while let Some(cell) = reader.next_cell_with_formula_metadata()? {
         let Some(formula) = cell.formula.filter(|_| !is_skipped(cell.pos, options)) else {
             continue;
         };
-        if matches!(cell.value, DataRef::Empty) {
-            findings.add(Problem::MissingResult, cell.pos);
-        } else if is_total(&formula, &cell_name(cell.pos)) {
+        if is_total(&formula, &cell_name(cell.pos)) {
             findings.add(Problem::Total, cell.pos);
+            totals.insert(cell.pos.0);
+        } else if matches!(cell.value, DataRef::Empty) {
+            findings.add(Problem::MissingResult, cell.pos);
         }
     }
-    Ok(())
+    Ok(totals)
 }
 
 /// Returns the sheet to read, unless all are empty, and a warning about hidden sheets.

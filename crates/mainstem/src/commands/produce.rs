@@ -76,6 +76,7 @@ async fn send_all(
     }
     read_all(global, options, sender, sources, Pass::Check).await?;
     sender.conclude_check().await?;
+    sender.check_columns()?;
     sender.progress.finish_and_clear();
     sender.report_columns();
     if sender.replaces_with_nothing() {

@@ -56,9 +56,8 @@ fn produce_names_the_cause_before_it_sends() {
     }
     let done = node.run_with(&produce, "a;b\n1;2\n3;2,5\n");
     assert_eq!(done.code, Some(0), "{done:?}");
-    assert!(done.err.contains("--decimal-comma"), "{done:?}");
     let read = node.must("consume t --until-end");
-    assert_eq!(read.lines(), [r#"{"a":1,"b":"2"}"#, r#"{"a":3,"b":"2,5"}"#]);
+    assert_eq!(read.lines(), [r#"{"a":1,"b":2}"#, r#"{"a":3,"b":2.5}"#]);
 }
 
 #[cfg(feature = "products")]

@@ -29,7 +29,9 @@ fn zip(parts: &[(String, String)]) -> Vec<u8> {
 }
 
 /// A `/` ends a row, and a `,` a cell. `5@1` is a number with a format of [`FORMATS`], and `<c…` is XML. `=` is a formula without a result.
+/// The merged ranges follow a `|`.
 fn sheet(rows: &str) -> String {
+    let (rows, merged) = rows.split_once(" | ").unwrap_or((rows, ""));
     let mut xml = r#"<worksheet><dimension ref="A1:XFD1048576"/><sheetData>"#.to_owned();
     for (row, number) in rows.split(" / ").zip(1..) {
         xml += &format!(r#"<row r="{number}">"#);
@@ -48,7 +50,13 @@ fn sheet(rows: &str) -> String {
         }
         xml += "</row>";
     }
-    xml + "</sheetData></worksheet>"
+    let merged = merged
+        .split_whitespace()
+        .map(|it| format!(r#"<mergeCell ref="{it}"/>"#));
+    match String::from_iter(merged) {
+        all if all.is_empty() => xml + "</sheetData></worksheet>",
+        all => format!("{xml}</sheetData><mergeCells>{all}</mergeCells></worksheet>"),
+    }
 }
 
 /// Each sheet has its attributes and its rows.
@@ -140,9 +148,14 @@ const VALUES: &[Case<'_>] = &[
     ("a / 1067@5 / 80331@5", "", Some("{'a':'01067'} {'a':'80331'}"), ""),
     ("a,b / 1,#N/A / 2,#DIV/0! / 3,4", "", Some("{'a':1,'b':null} {'a':2,'b':null} {'a':3,'b':4}"), "cell B2 and 1 more have an error"),
     ("a,b / 1,<c><f>A2*2</f><v>2</v></c> / 2,", "", Some("{'a':1,'b':2} {'a':2,'b':null}"), ""),
-    ("a,b / x,1 / y,2 / Sum,<c><f>SUM(B2:B3)</f><v>3</v></c>", "", Some("{'a':'x','b':1} {'a':'y','b':2} {'a':'Sum','b':3}"), "cell B4 has the total of a column"),
-    ("a / 0.1 / 0.2 / <c><f>SUBTOTAL(109&#44;T[a])</f><v>0.3</v></c>", "", Some("{'a':0.1} {'a':0.2} {'a':0.3}"), "cell A4 has the total"),
+    ("a,b / x,1 / y,2 / Sum,<c><f>SUM(B2:B3)</f><v>3</v></c>", "", Some("{'a':'x','b':1} {'a':'y','b':2}"), "cell B4 has the total of a column"),
+    ("a / 0.1 / 0.2 / <c><f>SUBTOTAL(109&#44;T[a])</f><v>0.3</v></c>", "", Some("{'a':0.1} {'a':0.2}"), "cell A4 has the total"),
     ("a,b / 1,1 / 1,<c><f>SUM(A2:A3)</f><v>2</v></c>", "", Some("{'a':1,'b':1} {'a':1,'b':2}"), ""),
+    ("a,b / <c><f>SUBTOTAL(103&#44;B$2:B2)</f><v>1</v></c>,x", "", Some("{'a':1,'b':'x'}"), ""),
+    ("a,b,c / North,5,1 / old,,2 / South,,4 | A2:A3 B2:B3", "", Some("{'a':'North','b':5,'c':1} {'a':'North','b':null,'c':2} {'a':'South','b':null,'c':4}"), ""),
+    ("a,b,c / 7,x,old / ,y,z | A2:A3 B2:C2", "", Some("{'a':7,'b':'x','c':null} {'a':7,'b':'y','c':'z'}"), ""),
+    ("a / <c t='str'><v>1.10</v></c> / <c t='str'><v>1.1</v></c>", "", Some("{'a':'1.10'} {'a':'1.1'}"), ""),
+    ("a,b / 1.234,x / <c t='str'><v>2&#44;5</v></c>,y", "", Some("{'a':'1.234','b':'x'} {'a':'2,5','b':'y'}"), "line 3 has \"2,5\""),
     ("a,b / 1,=", "", Some("{'a':1,'b':null}"), "cell B2 has a formula without a saved result"),
     ("a,b / 1.234,<c t='str'><v>2&#44;5</v></c>", "--decimal-comma", Some("{'a':1.234,'b':2.5}"), ""),
     ("a / <c t='str'><v>1.10</v></c> / 2", "", Some("{'a':1.10} {'a':2}"), "row 2 stores \"1.10\" as text"),

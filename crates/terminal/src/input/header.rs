@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::chunks::{Cells, spelled};
-use super::numbers::number;
+use super::numbers::{DecimalMark, is_any_number};
 use super::survey::shown;
 use crate::error::TerminalError;
 use crate::limits::TITLE_LINES_MAX;
@@ -57,7 +57,8 @@ impl Header {
         let is_data = |name: &&String| {
             let is_time = |letter: char| letter.is_ascii_digit() || "-/.,: TZ+".contains(letter);
             let starts_with_digit = name.starts_with(|letter: char| letter.is_ascii_digit());
-            number(name, false).is_some() || (starts_with_digit && name.chars().all(is_time))
+            is_any_number(name, &[DecimalMark::Point])
+                || (starts_with_digit && name.chars().all(is_time))
         };
         let (line, name) = (self.line?, shown(self.names.iter().find(is_data)?));
         Some(format!(

@@ -1,24 +1,118 @@
-//! Reads the number in a cell, which may have a decimal comma.
+//! Reads numbers as spreadsheets and banks write them. Example: `(€1.200,50)` is -1200.50.
 
 use std::borrow::Cow;
 
-use mainstem_stdx::cell::{is_digits, is_number};
+use mainstem_stdx::cell::{is_digits, is_long_integer, is_number};
 
-/// The JSON number in a cell that has no spaces around it. With a decimal comma, `1.234,5` is `1234.5`.
-pub(super) fn number(cell: &str, has_decimal_comma: bool) -> Option<Cow<'_, str>> {
-    if !has_decimal_comma {
-        return is_number(cell).then_some(Cow::Borrowed(cell));
+const CURRENCIES: [char; 8] = ['$', '€', '£', '¥', '₹', '₩', '₽', '₺'];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DecimalMark {
+    Point,
+    Comma,
+}
+
+/// How the numbers of a column are written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Notation {
+    /// `None` while no cell has had one.
+    pub(super) mark: Option<DecimalMark>,
+    /// False if a cell with a decimal point must be a number of JSON.
+    pub(super) is_formatted: bool,
+    currency: Option<char>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Misreading {
+    NoNumber,
+    /// Example: `1.200`.
+    Ambiguous,
+}
+
+/// A JSON number, and the currency that its cell has.
+struct Amount<'a>(Cow<'a, str>, Option<char>);
+
+fn amount(cell: &str, mark: DecimalMark) -> Option<Amount<'_>> {
+    if mark == DecimalMark::Point && is_number(cell) {
+        return Some(Amount(cell.into(), None));
     }
-    let (whole, fraction) = cell.split_at(cell.find(',').unwrap_or(cell.len()));
-    let mut groups = whole.split(['.', ' ', '\u{a0}', '\u{202f}']);
-    let mut number = groups.next()?.to_owned();
-    let is_short = (1..=3).contains(&number.trim_start_matches('-').len());
+    let currency = cell.chars().find(|it| CURRENCIES.contains(it));
+    let start = cell.find(|it: char| it.is_ascii_digit())?;
+    let end = cell.rfind(|it: char| it.is_ascii_digit())? + 1;
+    let around = format!("{}0{}", &cell[..start], &cell[end..]);
+    let around = around.replacen(|it| Some(it) == currency, "", 1);
+    let mut number = match &*around.replace(char::is_whitespace, "") {
+        "0" | "+0" => String::new(),
+        "-0" | "−0" | "0-" | "(0)" => "-".to_owned(),
+        _ => return None,
+    };
+    let (point, separator) = match mark {
+        DecimalMark::Point => ('.', ','),
+        DecimalMark::Comma => (',', '.'),
+    };
+    let digits = &cell[start..end];
+    let (whole, fraction) = digits.split_at(digits.find(point).unwrap_or(digits.len()));
+    let mut groups = whole.split([separator, '\'', '’', ' ', '\u{a0}', '\u{202f}']);
+    let first = groups.next()?;
+    number.push_str(first);
     for group in groups {
-        if !is_short || group.len() != 3 || !is_digits(group) {
+        if first.len() > 3 || group.len() != 3 || !is_digits(group) {
             return None;
         }
         number.push_str(group);
     }
-    number.push_str(&fraction.replacen(',', ".", 1));
-    is_number(&number).then_some(Cow::Owned(number))
+    number.push_str(&fraction.replacen(point, ".", 1));
+    is_number(&number).then_some(Amount(number.into(), currency))
+}
+
+impl Notation {
+    pub(super) fn plain(mark: Option<DecimalMark>) -> Self {
+        Self {
+            mark,
+            is_formatted: false,
+            currency: None,
+        }
+    }
+
+    /// The notation in which all these cells are numbers with this mark.
+    pub(super) fn of(cells: &[&str], mark: DecimalMark) -> Option<Self> {
+        let (mut notation, mut is_amount) = (Self::plain(Some(mark)), false);
+        for cell in cells {
+            let Amount(number, currency) = amount(cell, mark)?;
+            let is_mixed = currency.is_some_and(|it| *notation.currency.get_or_insert(it) != it);
+            if is_mixed || is_long_integer(&number) {
+                return None;
+            }
+            notation.is_formatted |= number != *cell;
+            is_amount |=
+                currency.is_some() || cell.contains(['.', ',']) || cell.starts_with(['-', '−']);
+        }
+        // Phone numbers have a plus, brackets and spaces too.
+        (is_amount || !notation.is_formatted).then_some(notation)
+    }
+
+    /// The JSON number in a cell that has no spaces around it. The first cell with a decimal mark decides it for the column.
+    pub(super) fn read<'a>(&mut self, cell: &'a str) -> Result<Cow<'a, str>, Misreading> {
+        let marks = [DecimalMark::Point, DecimalMark::Comma];
+        if self.mark.is_none() && cell.contains(['.', ',']) {
+            self.mark = match marks.map(|it| amount(cell, it).is_some()) {
+                [true, true] => return Err(Misreading::Ambiguous),
+                [false, true] => Some(DecimalMark::Comma),
+                _ => Some(DecimalMark::Point),
+            };
+        }
+        let mark = self.mark.unwrap_or(DecimalMark::Point);
+        let Amount(number, currency) = amount(cell, mark).ok_or(Misreading::NoNumber)?;
+        let is_plain = mark == DecimalMark::Comma || number == cell;
+        let is_own = currency.is_none_or(|it| *self.currency.get_or_insert(it) == it);
+        match is_own && (is_plain || self.is_formatted) {
+            true => Ok(number),
+            false => Err(Misreading::NoNumber),
+        }
+    }
+}
+
+/// True if the cell is a number in some notation.
+pub(super) fn is_any_number(cell: &str, marks: &[DecimalMark]) -> bool {
+    marks.iter().any(|it| Notation::of(&[cell], *it).is_some())
 }

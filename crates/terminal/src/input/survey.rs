@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use mainstem_stdx::cell::{is_digits, is_long_integer, is_marker};
+use mainstem_stdx::cell::{is_digits, is_marker};
 
 use super::chunks::spelled;
-use super::numbers::number;
+use super::numbers::{DecimalMark, Notation, is_any_number};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    Number,
+    Number(Notation),
     Text,
     /// Text, because the column has had no value so far.
     Unseen,
@@ -19,72 +19,55 @@ pub(super) enum Kind {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum NonNumericValue<'a> {
     Markers(BTreeSet<&'a str>),
-    DecimalComma(&'a str),
-    /// All its text is numbers as a spreadsheet shows them.
-    Formatted(&'a str),
-    Cell {
-        line: u64,
-        cell: &'a str,
-    },
+    Cell { line: u64, cell: &'a str },
 }
 
-/// `cells` are the trimmed cells that aren't null, with their lines.
+/// `cells` are the trimmed cells that aren't null, with their lines. If they are numbers with each of `marks`, the column's mark stays open.
 pub(super) fn survey<'a>(
-    cells: impl Iterator<Item = (u64, &'a str)>,
-    has_decimal_comma: bool,
+    cells: &[(u64, &'a str)],
+    marks: &[DecimalMark],
 ) -> (Kind, Option<NonNumericValue<'a>>) {
-    let (mut numbers, mut markers, mut others) = (0, BTreeSet::new(), Vec::new());
-    for (line, cell) in cells {
-        match number(cell, has_decimal_comma) {
-            Some(number) if !is_long_integer(&number) => numbers += 1,
-            None if is_marker(cell) => _ = markers.insert(cell),
-            _ => others.push((line, cell)),
-        }
+    let (markers, values): (Vec<&str>, Vec<&str>) =
+        cells.iter().map(|it| it.1).partition(|it| is_marker(it));
+    if values.is_empty() {
+        return (Kind::Unseen, None);
     }
-    let Some(&(line, cell)) = others.first() else {
-        return match numbers {
-            0 => (Kind::Unseen, None),
-            _ if markers.is_empty() => (Kind::Number, None),
-            _ => (Kind::Text, Some(NonNumericValue::Markers(markers))),
-        };
-    };
-    let has_comma = |cell: &str| cell.contains(',') && number(cell, true).is_some();
-    // 1,234 may as well have a thousands separator.
-    let is_clear = |cell: &str| cell.rsplit(',').next().is_some_and(|rest| rest.len() != 3);
-    let clear = others.iter().find(|(_, cell)| is_clear(cell));
-    let blocker = match clear {
-        Some((_, cell)) if !has_decimal_comma && others.iter().all(|(_, cell)| has_comma(cell)) => {
-            Some(NonNumericValue::DecimalComma(cell))
+    let mut readings = marks.iter().filter_map(|it| Notation::of(&values, *it));
+    if let Some(mut notation) = readings.next() {
+        // SQL reads plain numbers among markers by itself.
+        if !markers.is_empty() && !notation.is_formatted {
+            let markers = NonNumericValue::Markers(markers.into_iter().collect());
+            return (Kind::Text, Some(markers));
         }
-        // Digits with a leading zero, or too many of them, are identifiers.
-        _ if others.iter().any(|(_, cell)| is_digits(cell)) => None,
-        _ if others
-            .iter()
-            .all(|(_, cell)| is_formatted(cell) && !may_have_decimal_comma(cell)) =>
-        {
-            Some(NonNumericValue::Formatted(cell))
-        }
-        _ if numbers >= others.len() || others.iter().all(|(_, cell)| is_formatted(cell)) => {
-            Some(NonNumericValue::Cell { line, cell })
-        }
-        _ => None,
-    };
+        notation.mark = notation.mark.filter(|_| readings.next().is_none());
+        return (Kind::Number(notation), None);
+    }
+    let is_other = |it: &&(u64, &str)| !is_marker(it.1) && !is_any_number(it.1, marks);
+    let others = Vec::from_iter(cells.iter().filter(is_other));
+    // Digits with a leading zero, or too many of them, are identifiers.
+    if others.len() * 2 > values.len() || others.iter().any(|it| is_digits(it.1)) {
+        return (Kind::Text, None);
+    }
+    // Without another cell, the numbers have several notations. The first cell that ends the last of them is named.
+    let counts = Vec::from_iter(1..=values.len());
+    let fitting = counts.partition_point(|count| {
+        let mut readings = marks.iter().map(|it| Notation::of(&values[..*count], *it));
+        readings.any(|it| it.is_some())
+    });
+    let mut numbers = cells.iter().filter(|it| !is_marker(it.1));
+    let blocker = others.first().copied().or_else(|| numbers.nth(fitting));
+    let blocker = blocker.map(|&(line, cell)| NonNumericValue::Cell { line, cell });
     (Kind::Text, blocker)
 }
 
-/// True for a number as a spreadsheet shows it: `1,234.5`, `$12`, `7 %`, or the negative `($5.00)`.
-fn is_formatted(cell: &str) -> bool {
-    let inner = cell.strip_prefix('(').and_then(|it| it.strip_suffix(')'));
-    let bare = inner
-        .unwrap_or(cell)
-        .replace([',', '$', '€', '£', '¥', '%'], "");
-    bare.len() < cell.len() && number(bare.trim(), false).is_some()
-}
-
-/// True for `1,234` and `€1,50`. Dropping that comma could multiply the number.
-fn may_have_decimal_comma(cell: &str) -> bool {
-    cell.rsplit_once(',')
-        .is_some_and(|(_, rest)| !rest.contains('.'))
+/// True for numbers such as the versions `1.2` and `1.10`, which only their spelling tells apart from others.
+pub(super) fn are_codes(cells: &[(u64, &str)]) -> bool {
+    let fractions = cells.iter().filter_map(|it| Some(it.1.split_once('.')?.1));
+    let lengths = BTreeSet::from_iter(fractions.clone().map(str::len));
+    lengths.len() > 1
+        && fractions
+            .into_iter()
+            .any(|it| it.len() > 1 && it.ends_with('0'))
 }
 
 impl NonNumericValue<'_> {
@@ -108,21 +91,6 @@ impl NonNumericValue<'_> {
                 );
                 format!("{subject} numbers except {found}, {result}: add {options}")
             }
-            Self::DecimalComma(cell) => {
-                format!(
-                    "{subject} numbers with a decimal comma, such as {}, {result}: add --decimal-comma",
-                    shown(cell)
-                )
-            }
-            Self::Formatted(cell) => format!(
-                "{subject} formatted numbers, such as {}, {result}: save them without a format, or add {text} and convert them in SQL: \
-                 CAST(translate({:?}, '()$€£¥%, ', '-') AS DECIMAL(18,2))",
-                shown(cell),
-                names
-                    .first()
-                    .map(|it| it.to_ascii_lowercase())
-                    .unwrap_or_default()
-            ),
             Self::Cell { line, cell } => {
                 format!(
                     "{subject} numbers, but line {line} has {}, {result}: correct such cells, or add {text}",

@@ -7,8 +7,8 @@ use mainstem_stdx::cell::is_marker;
 
 use super::chunks::Cells;
 use super::header::Header;
-use super::numbers::number;
-use super::survey::{Kind, NonNumericValue, missed_delimiter, option, shown, survey};
+use super::numbers::{DecimalMark, Misreading, Notation, is_any_number};
+use super::survey::{Kind, NonNumericValue, are_codes, missed_delimiter, option, shown, survey};
 use super::{InputRecord, Output};
 use crate::error::TerminalError;
 use crate::limits::{SAMPLE_BYTES, SAMPLE_ROWS};
@@ -31,12 +31,12 @@ struct Column {
 
 impl Column {
     /// True if the cell is the column's first value, and a number. It stays text.
-    fn is_first_number(&mut self, line: u64, cell: &str, has_comma: bool) -> bool {
+    fn is_first_number(&mut self, cell: &str, mark: DecimalMark) -> bool {
         if self.kind != Some(Kind::Unseen) || cell.trim().is_empty() || is_marker(cell.trim()) {
             return false;
         }
         self.kind = Some(Kind::Text);
-        survey([(line, cell.trim())].into_iter(), has_comma).0 == Kind::Number
+        is_any_number(cell.trim(), &[mark])
     }
 }
 
@@ -58,6 +58,7 @@ pub(super) struct Table {
     waiting: Vec<(u64, Cells)>,
     waiting_bytes: usize,
     reported: Vec<RowWarning>,
+    has_ambiguous_cell: bool,
 }
 
 impl Table {
@@ -80,6 +81,7 @@ impl Table {
             waiting: Vec::new(),
             waiting_bytes: 0,
             reported: Vec::new(),
+            has_ambiguous_cell: false,
         };
         if !options.columns.is_empty() {
             table.set_header(Header::new(
@@ -168,7 +170,21 @@ impl Table {
                 .iter()
                 .filter_map(|(line, cells)| Some((*line, cells.get(at)?.trim())));
             let cells = cells.filter(|(_, cell)| !is_null(cell, &self.options.null));
-            let (kind, blocker) = survey(cells, self.options.decimal_comma);
+            let cells = Vec::from_iter(cells);
+            let is_string = |row: &&(u64, Cells)| row.1.strings.binary_search(&at).is_ok();
+            let strings = rows.iter().filter(is_string).count();
+            // The numbers of a workbook come with a point, so its text cells among them can't have a comma.
+            let marks: &[DecimalMark] = match () {
+                () if self.options.decimal_comma => &[DecimalMark::Comma],
+                () if strings > 0 && strings < cells.len() => &[DecimalMark::Point],
+                () => &[DecimalMark::Point, DecimalMark::Comma],
+            };
+            let (mut kind, blocker) = survey(&cells, marks);
+            if matches!(kind, Kind::Number(_)) && strings > 0 && are_codes(&cells) {
+                kind = Kind::Text;
+                #[cfg(feature = "products")]
+                out.codes.push(name.clone());
+            }
             column.kind = Some(kind);
             let is_solved = |it: &NonNumericValue<'_>| {
                 matches!(it, NonNumericValue::Markers(_)) && self.options.surveys_cells()
@@ -191,8 +207,40 @@ impl Table {
             let texts = Vec::from_iter(rows.iter().map(|(_, cells)| cells.text.as_str()));
             out.warnings.extend(missed_delimiter(name, &texts));
         }
-        rows.iter()
-            .try_for_each(|(line, cells)| self.convert(*line, cells, out))
+        self.choose_open_marks(rows[0].1.delimiter);
+        // An ambiguous cell must fail before the first record.
+        let count = out.records.len();
+        let mut rows = rows.iter();
+        let converted = rows.try_for_each(|(line, cells)| self.convert(*line, cells, out));
+        if self.has_ambiguous_cell {
+            out.records.truncate(count);
+        }
+        converted
+    }
+
+    /// Semicolons are the delimiter where a comma is the decimal mark, but also elsewhere. So there, only the other columns can decide `1.200`.
+    fn choose_open_marks(&mut self, delimiter: u8) {
+        let kinds = self.columns.iter_mut().map(|it| &mut it.kind);
+        let mut notations = Vec::from_iter(kinds.filter_map(|it| match it {
+            Some(Kind::Number(notation)) => Some(notation),
+            _ => None,
+        }));
+        let has = |mark| notations.iter().any(|it| it.mark == Some(mark));
+        let usual = match (has(DecimalMark::Point), has(DecimalMark::Comma)) {
+            (false, true) if delimiter != b',' => Some(DecimalMark::Comma),
+            (false, false) | (true, true) if delimiter == b';' => None,
+            _ => Some(DecimalMark::Point),
+        };
+        for notation in &mut notations {
+            notation.mark = notation.mark.or(usual);
+        }
+    }
+
+    fn given_mark(&self) -> DecimalMark {
+        match self.options.decimal_comma {
+            true => DecimalMark::Comma,
+            false => DecimalMark::Point,
+        }
     }
 
     fn set_header(&mut self, header: Header) -> Result<(), TerminalError> {
@@ -207,6 +255,8 @@ impl Table {
                 ));
             }
         }
+        let mut given = Notation::plain(Some(self.given_mark()));
+        given.is_formatted = true;
         let column = |name: &String| {
             let is_in = |fields: &[String]| fields.iter().any(|field| field.trim() == name);
             Column {
@@ -219,7 +269,7 @@ impl Table {
                 kind: match () {
                     // The schema gives the columns their types later.
                     () if self.options.has_value_schema() || is_in(text) => Some(Kind::Text),
-                    () if is_in(number) => Some(Kind::Number),
+                    () if is_in(number) => Some(Kind::Number(given)),
                     () => None,
                 },
             }
@@ -230,7 +280,7 @@ impl Table {
     }
 
     fn convert(&mut self, line: u64, cells: &Cells, out: &mut Output) -> Result<(), TerminalError> {
-        let (nulls, has_comma) = (&self.options.null, self.options.decimal_comma);
+        let (nulls, mark) = (&self.options.null, self.given_mark());
         let names = self.header.as_ref().map_or(&[][..], |header| &header.names);
         let labels: usize = self
             .columns
@@ -242,7 +292,7 @@ impl Table {
         object.push(b'{');
         let columns = self.columns.iter_mut().zip(cells.iter()).zip(names);
         for (at, ((column, cell), name)) in columns.enumerate() {
-            let is_number = column.kind == Some(Kind::Number);
+            let is_number = matches!(column.kind, Some(Kind::Number(_)));
             let cell = if is_number { cell.trim() } else { cell };
             if !column.has_name && cell.trim().is_empty() {
                 continue;
@@ -261,14 +311,16 @@ impl Table {
                 continue;
             }
             let start = object.len();
-            if is_number {
-                let number =
-                    number(cell, has_comma).ok_or_else(|| not_a_number(line, name, cell))?;
+            if let Some(Kind::Number(notation)) = &mut column.kind {
+                let number = notation.read(cell).map_err(|why| {
+                    self.has_ambiguous_cell = why == Misreading::Ambiguous;
+                    misread(&why, line, name, cell)
+                })?;
                 object.extend_from_slice(number.as_bytes());
             } else {
                 serde_json::to_writer(&mut object, cell).expect("a vector takes any text");
             }
-            let is_unasked = column.is_guessed && !has_comma && !column.is_reported;
+            let is_unasked = column.is_guessed && mark == DecimalMark::Point && !column.is_reported;
             let becomes_number = is_number || (column.has_markers && !is_marker(cell.trim()));
             if is_unasked && becomes_number && cells.strings.binary_search(&at).is_ok() {
                 column.is_reported = true;
@@ -284,7 +336,7 @@ impl Table {
                     .to_vec(),
                 );
             }
-            if column.is_first_number(line, cell, has_comma) && !self.options.surveys_cells() {
+            if column.is_first_number(cell, mark) && !self.options.surveys_cells() {
                 out.warnings.push(late_number(line, name));
             }
         }
@@ -299,14 +351,27 @@ impl Table {
     }
 }
 
-fn not_a_number(line: u64, column: &str, cell: &str) -> TerminalError {
+fn misread(why: &Misreading, line: u64, column: &str, cell: &str) -> TerminalError {
+    if *why == Misreading::Ambiguous {
+        return TerminalError::at_line(
+            line,
+            format!(
+                ": {} in column {column:?} is another number with a decimal comma than with a decimal point",
+                shown(cell)
+            ),
+            format!(
+                "for a decimal comma, add --decimal-comma   ·   for a decimal point, add {}",
+                option("--number", column)
+            ),
+        );
+    }
     let as_text = format!("make the whole column text: {}", option("--text", column));
     let hint = match () {
         () if is_marker(cell) => format!(
             "if that means no value, add {}   ·   or {as_text}",
             option("--null", cell)
         ),
-        () if cell.contains(',') && number(cell, true).is_some() => {
+        () if cell.contains(',') && is_any_number(cell, &[DecimalMark::Comma]) => {
             format!("if that is a decimal comma, add --decimal-comma   ·   or {as_text}")
         }
         () => as_text,

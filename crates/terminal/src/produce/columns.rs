@@ -10,6 +10,7 @@ use mainstem_rows::spelling::DateOrder;
 use serde::{Deserialize, Serialize};
 
 use super::topic;
+use crate::error::TerminalError;
 use crate::input::Output;
 use crate::limits::SAMPLED_RECORDS;
 use crate::options::{InputFormat, ProduceOptions};
@@ -69,6 +70,10 @@ impl Columns {
                     .declare(field.trim(), InferredType::Plain(ColumnType::Text));
             }
         }
+        for field in out.codes.drain(..) {
+            self.survey
+                .declare(&field, InferredType::Plain(ColumnType::Text));
+        }
     }
 
     /// True if the topic needs the survey, because a sample of its records may give other columns.
@@ -109,7 +114,8 @@ impl Columns {
         Some(format!("columns in SQL: {list}"))
     }
 
-    pub(super) fn warnings(&self) -> Vec<String> {
+    /// The columns of the topic that these records would change to TEXT.
+    fn lost(&self) -> Vec<InferredColumn> {
         let (before, now) = (
             TypeInference::parse(self.stored.as_deref().unwrap_or_default()),
             self.survey.fields(),
@@ -119,6 +125,24 @@ impl Columns {
             let is_text = |it: &InferredColumn| it.column_type == ColumnType::Text;
             !is_text(old) && now.iter().any(|it| it.field == old.field && is_text(it))
         });
+        lost
+    }
+
+    /// Fails if the records would change what a column's earlier rows mean, unless `--text` asks for that.
+    pub(super) fn check(&self, options: &ProduceOptions) -> Result<(), TerminalError> {
+        let is_asked =
+            |it: &InferredColumn| options.text.iter().any(|name| name.trim() == it.field);
+        match self.lost().iter().find(|it| !is_asked(it)) {
+            Some(column) => Err(TerminalError::with_hint(
+                misfit(column),
+                "correct such cells, add --null for them, or choose another topic   ·   to make all its rows TEXT, add --text for it, or --no-check",
+            )),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let lost = self.lost();
         let doubts = self
             .survey
             .doubts()
@@ -137,11 +161,9 @@ impl Columns {
             ),
         });
         let losses = lost.iter().map(|it| {
-            let note = note(it).map(|it| format!(" ({it})")).unwrap_or_default();
             format!(
-                "column {:?} is {}{note} in the topic, but some of these cells aren't. So queries now get TEXT for all its rows, and views \
-                 get dead letters: correct such cells, add --null for them, or choose another topic",
-                it.field, it.column_type
+                "{}. So queries now get TEXT for all its rows, and views get dead letters",
+                misfit(it)
             )
         });
         warnings.chain(losses).chain(self.left_out()).collect()
@@ -164,6 +186,16 @@ pub async fn store(cluster: &Cluster, topic: &str, property: String) -> Result<(
 pub fn not_stored(topic: &str, cause: &dyn std::fmt::Display) -> String {
     format!(
         "topic {topic} can't keep the columns, so SQL guesses them from a sample, unless you declare them: {cause}"
+    )
+}
+
+fn misfit(column: &InferredColumn) -> String {
+    let note = note(column)
+        .map(|it| format!(" ({it})"))
+        .unwrap_or_default();
+    format!(
+        "column {:?} is {}{note} in the topic, but some of these cells aren't",
+        column.field, column.column_type
     )
 }
 

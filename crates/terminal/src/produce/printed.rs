@@ -36,6 +36,7 @@ pub async fn print(
         Ok(())
     })
     .await?;
+    columns.check(options)?;
     warnings.extend(columns.warnings());
     let property = columns.property().unwrap_or_else(|cause| {
         warnings.push(super::columns::not_stored(&options.topic, &cause));

@@ -254,21 +254,15 @@ fn a_doubtful_column_gets_a_warning() {
         ),
         (
             "",
-            "a;b\nx;7,05\n",
-            &[r#"{"a":"x","b":"7,05"}"#],
-            "add --decimal-comma",
+            "n\n$9\n€9\n",
+            &[r#"{"n":"$9"}"#, r#"{"n":"€9"}"#],
+            "line 3 has \"€9\"",
         ),
         (
             "",
-            "n\n$9\n",
-            &[r#"{"n":"$9"}"#],
-            "formatted numbers, such as \"$9\"",
-        ),
-        (
-            "",
-            "a;b\nx;1,234\n",
-            &[r#"{"a":"x","b":"1,234"}"#],
-            "line 2 has \"1,234\"",
+            "a;n\nx;9,5\nx;-\n",
+            &[r#"{"a":"x","n":9.5}"#, r#"{"a":"x","n":null}"#],
+            "is sent as null",
         ),
         (
             "--decimal-comma",
@@ -279,6 +273,63 @@ fn a_doubtful_column_gets_a_warning() {
     ] {
         check(&format!("--format csv {arguments}"), input, values, warning);
     }
+}
+
+#[test]
+fn a_column_with_one_reading_as_numbers_is_numbers() {
+    for (delimiter, cells, wanted) in [
+        (';', "9,50|100,00|1.200", "9.50|100.00|1200"),
+        (
+            ';',
+            "+9,50|−25,10|7,00-|1 200,00 €",
+            "9.50|-25.10|-7.00|1200.00",
+        ),
+        (';', "1.200|0.5", "1.200|0.5"),
+        (',', "1.200|950", "1.200|950"),
+        (',', "1,200|950", "1200|950"),
+        (
+            ',',
+            "$1,200.00|($25.10)|-$3|+ $1.00|7",
+            "1200.00|-25.10|-3|1.00|7",
+        ),
+        (',', "1'200.50|(25.10)", "1200.50|-25.10"),
+        (',', "+4915112345678|+49 151 123 456", ""),
+        (',', "(030) 123 456|(555)", ""),
+        (',', "1.2.3|192.168.1.1|2026-01-31|1,2,3|12%", ""),
+    ] {
+        let rows = String::from_iter(cells.split('|').map(|it| format!("x{delimiter}\"{it}\"\n")));
+        let texts = cells.split('|').map(|it| format!("\"{it}\""));
+        let values = match wanted {
+            "" => Vec::from_iter(texts),
+            _ => Vec::from_iter(wanted.split('|').map(str::to_owned)),
+        };
+        let rows_wanted =
+            Vec::from_iter(values.iter().map(|it| format!(r#"{{"a":"x","n":{it}}}"#)));
+        let rows_wanted = Vec::from_iter(rows_wanted.iter().map(String::as_str));
+        check(
+            "--format csv",
+            format!("a{delimiter}n\n{rows}"),
+            &rows_wanted,
+            "",
+        );
+    }
+    check(
+        "--format csv",
+        "a;n\n0,5;1.200\n",
+        &[r#"{"a":0.5,"n":1200}"#],
+        "",
+    );
+    check(
+        "--format csv --number n",
+        "a;n\nx;1.200\n",
+        &[r#"{"a":"x","n":1.200}"#],
+        "",
+    );
+    check_refused(
+        "--format csv",
+        "a;n\nx;950\nx;1.200\n",
+        "for a decimal comma, add --decimal-comma",
+    );
 }
 
 #[test]

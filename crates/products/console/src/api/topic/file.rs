@@ -42,6 +42,8 @@ struct FileOptions {
     /// Commas separate several.
     text: Option<String>,
     /// Commas separate several.
+    number: Option<String>,
+    /// Commas separate several.
     null: Option<String>,
 }
 
@@ -315,7 +317,11 @@ impl Reader {
             ("encoding", options.encoding.as_deref()),
             ("columns", options.columns.as_deref()),
         ];
-        let lists = [("text", &options.text), ("null", &options.null)];
+        let lists = [
+            ("text", &options.text),
+            ("number", &options.number),
+            ("null", &options.null),
+        ];
         let repeated = lists.into_iter().flat_map(|(name, list)| {
             let values = list.iter().flat_map(|it| it.split(','));
             values.map(move |it| format!("--{name}={}", it.trim()))

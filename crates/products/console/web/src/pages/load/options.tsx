@@ -11,6 +11,7 @@ const LABELS: Record<keyof Options, string> = {
   skip_lines: "Lines to skip",
   rows: "JSON array",
   text: "Keep as text",
+  number: "Read as numbers",
   null: "Read as NULL",
   columns: "Column names",
   decimal_comma: "Numbers have a decimal comma",
@@ -65,6 +66,7 @@ export function OptionFields({ options, onChange, isWorkbook, messages }: Props)
         <TextField {...field("skip_lines")} placeholder="above the header" />
         <TextField {...field("columns")} placeholder="if there is no header" />
         <TextField {...field("text")} placeholder="columns, such as zip,phone" />
+        <TextField {...field("number")} placeholder="columns, such as weight" />
         <TextField {...field("null")} placeholder="cells, such as n/a,#DIV/0!" />
         {!isWorkbook && (
           <>

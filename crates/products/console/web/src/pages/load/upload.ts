@@ -16,13 +16,14 @@ export const NO_OPTIONS = {
   skip_lines: "",
   rows: "",
   text: "",
+  number: "",
   null: "",
   columns: "",
   decimal_comma: false,
   no_quotes: false,
 };
 /** The command takes each item of these lists as an option of its own. */
-const REPEATED = ["text", "null"];
+const REPEATED = ["text", "number", "null"];
 
 export type Options = typeof NO_OPTIONS;
 export type Action = "check" | "add" | "replace";

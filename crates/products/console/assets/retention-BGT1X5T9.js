@@ -1,1 +1,0 @@
-import{Y as e,et as t}from"./index-mGBX1Gkd.js";import"./kit-CD_EEHoV.js";function n(n){return n?[n.is_compacted&&`compact`,n.retention_ms!=null&&t(n.retention_ms/1e3).replace(/ 00 [ms]$/,``),n.retention_bytes!=null&&e(n.retention_bytes)].filter(Boolean).join(`, `)||`forever`:`–`}export{n as t};

@@ -1,7 +1,0 @@
-import{Tt as e}from"./index-mGBX1Gkd.js";var t=new Set(`all analyse analyze and any array as asc asymmetric authorization binary both case cast check collate collation
-  column concurrently constraint create cross current_catalog current_date current_role current_schema current_time
-  current_timestamp current_user default deferrable desc distinct do else end except false fetch for foreign freeze
-  from full grant group having ilike in initially inner intersect into is isnull join lateral leading left like limit
-  localtime localtimestamp natural not notnull null offset on only or order outer overlaps placing primary references
-  returning right select session_user similar some symmetric system_user table tablesample then to trailing true union
-  unique unnest user using variadic verbose when where window with`.split(/\s+/)),n=58,r=e=>/^[a-z_][a-z\d_]*$/.test(e)&&!t.has(e)?e:`"${e.replaceAll(`"`,`""`)}"`,i=t=>e(`/sql`,{q:`SELECT * FROM ${r(t)} LIMIT 100`});function a(e){let r=(e.replace(/(\.[a-z]\w*)?(\.gz|\.zstd?)?$/i,``).toLowerCase().replaceAll(`ß`,`ss`).normalize(`NFKD`).replace(/\p{M}/gu,``).match(/[a-z\d]+/g)??[`data`]).join(`_`).slice(0,n);return/^\d/.test(r)?`data_${r}`:t.has(r)?`${r}_data`:r}export{i as n,a as r,r as t};
