@@ -58,9 +58,9 @@ pub(crate) struct Output {
     pub(crate) warnings: Vec<String>,
     #[cfg(feature = "products")]
     pub(crate) types: Vec<(String, mainstem_rows::guess::InferredType)>,
-    /// The columns whose texts only look like numbers.
+    /// An object with a null for each column. It keeps their order if `types` names only some.
     #[cfg(feature = "products")]
-    pub(crate) codes: Vec<String>,
+    pub(crate) outline: Option<String>,
 }
 
 /// Where an input comes from.

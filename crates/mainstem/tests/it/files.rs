@@ -115,7 +115,7 @@ fn the_types_of_a_file_reach_sql() {
         ("d", "d.csv", b"day\n3/4/2026\n", "", "add --dates mdy", "day", "3/4/2026"),
         ("d", "d.csv", b"day\n3/4/2026\n", " --dates dmy --replace", "day first", "day", "2026-04-03"),
         ("d", "d.csv", b"day\n1/31/2026\n", " --text day", "is DATE (day first) in the topic", "min(day)", "1/31/2026"),
-        ("g", "g.csv", b"P\n\"$1,234.50\"\n($5.00)\n", "", "p DOUBLE", "sum(p)", "1229.5"),
+        ("g", "g.csv", b"n,P\n1,\"$1,234.50\"\n2,($5.125)\n", "", "n BIGINT, p DECIMAL(19,3)", "sum(p)", "1229.375"),
         ("h", "h.csv", b"d\nPT129600S\nPT5400S\n-PT9S\n", "", "d INTERVAL", "extract(epoch FROM max(d))::INT", "129600"),
         ("e", "e.csv", late.as_bytes(), "", "n DOUBLE", "count(*), sum(n)", "12000\t12001.5"),
         ("f", "f.json", br#"{"a":[1],"b":{"c":[{"n":1},{"n":2}]}}"#, " --rows b.c", "n BIGINT", "sum(n)", "3"),
@@ -133,10 +133,13 @@ fn the_types_of_a_file_reach_sql() {
     let second = files.path().join("second.csv");
     std::fs::write(&second, "P\nunknown\n").unwrap();
     let done = node.run(&format!("produce g {}", second.display()));
-    assert!(done.err.contains("is DOUBLE in the topic"), "{done:?}");
+    assert!(
+        done.err.contains("is DECIMAL(19,3) in the topic"),
+        "{done:?}"
+    );
     assert_eq!(done.code, Some(1), "{done:?}");
     let done = node.run_with(&["sql"], "SELECT count(*), sum(p) FROM g");
-    assert_eq!(done.lines(), ["2\t1229.5"], "{done:?}");
+    assert_eq!(done.lines(), ["2\t1229.375"], "{done:?}");
 }
 
 #[cfg(feature = "products")]

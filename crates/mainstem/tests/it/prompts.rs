@@ -38,7 +38,7 @@ fn a_file_with_a_warning_is_sent_only_after_a_yes() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(&dir.path().join("data"));
     let file = dir.path().join("a.csv");
-    std::fs::write(&file, "a;b\n1,5;2\n").unwrap();
+    std::fs::write(&file, "a,b\n1,2\na,b\n").unwrap();
     for (key, records) in [("n\n", 0), ("y\n", 1)] {
         let mut terminal = Terminal::new();
         let mut command = terminal.run(&node.command(&["produce", "t", file.to_str().unwrap()]));

@@ -20,6 +20,8 @@ pub(super) struct Notation {
     /// False if a cell with a decimal point must be a number of JSON.
     pub(super) is_formatted: bool,
     currency: Option<char>,
+    /// True if a cell has digits after its decimal mark.
+    has_fractions: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -71,7 +73,13 @@ impl Notation {
             mark,
             is_formatted: false,
             currency: None,
+            has_fractions: false,
         }
+    }
+
+    /// True for cells such as `$5` and `9,50`, whose sums must be exact.
+    pub(super) fn has_amounts(self) -> bool {
+        self.currency.is_some() || (self.is_formatted && self.has_fractions)
     }
 
     /// The notation in which all these cells are numbers with this mark.
@@ -84,6 +92,7 @@ impl Notation {
                 return None;
             }
             notation.is_formatted |= number != *cell;
+            notation.has_fractions |= number.contains('.');
             is_amount |=
                 currency.is_some() || cell.contains(['.', ',']) || cell.starts_with(['-', '−']);
         }

@@ -40,6 +40,12 @@ impl Column {
     }
 }
 
+/// What a column holds whose cells look like numbers.
+enum Meaning {
+    Codes,
+    Amounts,
+}
+
 /// What a row may cause a warning for. Each is reported once.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum RowWarning {
@@ -164,6 +170,7 @@ impl Table {
             return Ok(());
         };
         let mut blockers: Vec<(NonNumericValue<'_>, Vec<&str>)> = Vec::new();
+        let mut told = Vec::new();
         let columns = self.columns.iter_mut().zip(&header.names).enumerate();
         for (at, (column, name)) in columns.filter(|(_, (column, _))| column.kind.is_none()) {
             let cells = rows
@@ -180,10 +187,15 @@ impl Table {
                 () => &[DecimalMark::Point, DecimalMark::Comma],
             };
             let (mut kind, blocker) = survey(&cells, marks);
-            if matches!(kind, Kind::Number(_)) && strings > 0 && are_codes(&cells) {
-                kind = Kind::Text;
-                #[cfg(feature = "products")]
-                out.codes.push(name.clone());
+            match kind {
+                Kind::Number(_) if strings > 0 && are_codes(&cells) => {
+                    kind = Kind::Text;
+                    told.push((name.clone(), Meaning::Codes));
+                }
+                Kind::Number(notation) if !self.options.decimal_comma && notation.has_amounts() => {
+                    told.push((name.clone(), Meaning::Amounts));
+                }
+                _ => {}
             }
             column.kind = Some(kind);
             let is_solved = |it: &NonNumericValue<'_>| {
@@ -207,6 +219,8 @@ impl Table {
             let texts = Vec::from_iter(rows.iter().map(|(_, cells)| cells.text.as_str()));
             out.warnings.extend(missed_delimiter(name, &texts));
         }
+        #[cfg(feature = "products")]
+        self.tell(told, out);
         self.choose_open_marks(rows[0].1.delimiter);
         // An ambiguous cell must fail before the first record.
         let count = out.records.len();
@@ -216,6 +230,24 @@ impl Table {
             out.records.truncate(count);
         }
         converted
+    }
+
+    /// Gives SQL the types that it can't infer from the records.
+    #[cfg(feature = "products")]
+    fn tell(&self, columns: Vec<(String, Meaning)>, out: &mut Output) {
+        use mainstem_rows::guess::InferredType;
+        use mainstem_rows::schema::ColumnType;
+        for (name, meaning) in columns {
+            let column_type = match meaning {
+                Meaning::Codes => ColumnType::Text,
+                // It widens for more digits.
+                Meaning::Amounts => ColumnType::Decimal(18, 2),
+            };
+            out.types.push((name, InferredType::Plain(column_type)));
+        }
+        let named = self.columns.iter().filter(|it| it.has_name);
+        let nulls = Vec::from_iter(named.map(|it| format!("{}null", it.label)));
+        out.outline = (!out.types.is_empty()).then(|| format!("{{{}}}", nulls.join(",")));
     }
 
     /// Semicolons are the delimiter where a comma is the decimal mark, but also elsewhere. So there, only the other columns can decide `1.200`.

@@ -57,6 +57,9 @@ impl Columns {
             }
             InputFormat::Parquet | InputFormat::Avro => Strings::Plain,
         };
+        if let Some(outline) = out.outline.take() {
+            self.survey.add(outline.as_bytes(), strings, None);
+        }
         for (field, guess) in out.types.drain(..) {
             self.survey.declare(&field, guess);
         }
@@ -69,10 +72,6 @@ impl Columns {
                 self.survey
                     .declare(field.trim(), InferredType::Plain(ColumnType::Text));
             }
-        }
-        for field in out.codes.drain(..) {
-            self.survey
-                .declare(&field, InferredType::Plain(ColumnType::Text));
         }
     }
 
