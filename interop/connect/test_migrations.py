@@ -99,7 +99,7 @@ def test_a_view_is_right_or_warns(request, node, eventually, kind):
     assert 'lacks "price"' in warnings("report")
 
 
-def test_a_decimal_that_is_text_warns_where_order_matters(postgres, node):
+def test_a_numeric_without_a_precision_is_a_number(postgres, node):
     postgres.sql("CREATE TABLE a (id int PRIMARY KEY, price numeric); INSERT INTO a VALUES (1, 9.5), (2, 100), (3, 25)")
     node.put("cdc", capture.source(postgres, "cdc", {}))
     wait("the snapshot", lambda: capture.is_streaming(postgres, "cdc"))
@@ -109,19 +109,18 @@ def test_a_decimal_that_is_text_warns_where_order_matters(postgres, node):
         "typed": 'SELECT id, CAST(price AS NUMERIC) AS price FROM "cdc.public.a"',
     }
     node.sql("; ".join(f"CREATE MATERIALIZED VIEW {name} AS {text}" for name, text in views.items()))
-    for text, warns in [
-        ("SELECT max(price) FROM TOPIC", True),
-        ("SELECT price FROM TOPIC ORDER BY 1 DESC LIMIT 1", True),
-        ("SELECT rank() OVER (ORDER BY a.price) FROM TOPIC a", True),
-        ("SELECT min(p) FROM renamed", True),
-        ("SELECT * FROM dear", True),
-        ("SELECT * FROM TOPIC ORDER BY id", False),
-        ("SELECT max(price::NUMERIC) FROM TOPIC", False),
-        ("SELECT max(price) FROM typed", False),
+    for text, wanted in [
+        ("SELECT max(price) FROM TOPIC", [100]),
+        ("SELECT price FROM TOPIC ORDER BY 1 DESC LIMIT 1", [100]),
+        ("SELECT rank() OVER (ORDER BY a.price) FROM TOPIC a ORDER BY id", [1, 3, 2]),
+        ("SELECT min(p) FROM renamed", [Decimal("9.5")]),
+        ("SELECT * FROM dear ORDER BY id", [2, 3]),
+        ("SELECT max(price::NUMERIC) FROM TOPIC", [100]),
+        ("SELECT max(price) FROM typed", [100]),
+        ("SELECT sum(price) FROM TOPIC", [Decimal("134.5")]),
     ]:
         rows, warnings = query(node, text.replace("TOPIC", '"cdc.public.a"'), "--wait")
-        assert rows, warnings
-        assert ('compares column "price"' in warnings) == warns, text
+        assert (numbers(rows), warnings) == ([(it,) for it in wanted], ""), text
 
 
 def test_a_lookup_waits_for_the_first_snapshot(postgres, node, eventually):

@@ -390,7 +390,7 @@ def test_a_view_follows_another_type_or_names_the_remedy(postgres, node, eventua
         eventually(name, lambda: read(node, f"SELECT * FROM {name}"), (numbers(postgres.sql(views[name].format(""))), ""), seconds=90)
 
     assert query(node, "SELECT ps[2], days[1] FROM shop.t WHERE id = 1") == ([(100, "2026-01-31")], "")
-    assert "32 bits" in query(node, "SELECT id FROM shop.t WHERE r = 1.1")[1]
+    assert query(node, "SELECT id FROM shop.t WHERE r = 1.1") == (postgres.sql("SELECT id FROM t WHERE r = 1.1"), "")
     assert query(node, "SELECT id FROM shop.t WHERE r::REAL::DOUBLE = 1.1") == (postgres.sql("SELECT id FROM t WHERE r = 1.1"), "")
     postgres.sql("INSERT INTO t (id, p) VALUES (3, 1.0 / 3)")
     compare("prices")

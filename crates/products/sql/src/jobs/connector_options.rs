@@ -238,3 +238,24 @@ fn sink(
     add(own, &[("connection.url", &url)]);
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{Definition, Details, properties};
+
+    #[test]
+    fn a_source_of_release_5_keeps_the_forms_of_its_events() {
+        for (has_exact_types, wanted) in [(false, "debezium"), (true, "exact")] {
+            let source = Definition {
+                statement: "CREATE SOURCE s WITH (connector = 'postgres-cdc', url = 'postgres://app@localhost/shop')".to_owned(),
+                ..Definition::new(Details::Connector {
+                    is_source: true,
+                    is_dropped: false,
+                    rebuilds: None,
+                    has_exact_types,
+                })
+            };
+            assert_eq!(properties("s", &source).unwrap()["types.mode"], wanted);
+        }
+    }
+}
