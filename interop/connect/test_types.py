@@ -227,6 +227,12 @@ def test_a_copy_in_postgres_has_the_same_values(postgres, node, eventually):
     node.run("reconcile", "one")
 
 
+def test_json_beyond_the_limit_of_levels_keeps_its_text(postgres, node):
+    deep = "[" * 300 + "1" + "]" * 300
+    migrate(postgres, f"CREATE TABLE t (id int PRIMARY KEY, doc jsonb); INSERT INTO t VALUES (1, '{deep}')")
+    assert capture(node, postgres, "postgres").rows("SELECT doc FROM t") == [(deep,)]
+
+
 def test_a_new_label_of_an_enum_costs_no_row(postgres, node, eventually):
     migrate(postgres, "CREATE TYPE level AS ENUM ('low', 'high'); CREATE TABLE t (id int PRIMARY KEY, level level); INSERT INTO t VALUES (1, 'high')")
     queries = ["SELECT max(level) AS most, count(*) AS n FROM t", "SELECT id FROM t WHERE level > 'low'"]

@@ -9,6 +9,7 @@ use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, Field};
 use datafusion::common::{Result, ScalarValue, exec_datafusion_err, exec_err};
 use datafusion::logical_expr::{Expr, lit};
+use mainstem_rows::limits::JSON_DEPTH_MAX;
 use mainstem_rows::scalar::domain::{bytea, bytes};
 use mainstem_rows::schema::{Domain, Weights};
 use mainstem_rows::shape::element_type;
@@ -110,6 +111,9 @@ impl TextMap {
                     (Some(canonical), _) => Ok(Some(canonical.into_owned())),
                     (None, Invalid::Null) => Ok(None),
                     (None, Invalid::Unchanged) => Ok(Some(text.to_owned())),
+                    (None, Invalid::Error) if *domain == Domain::Jsonb => exec_err!(
+                        "'{text:.60}' isn't a valid JSONB of at most {JSON_DEPTH_MAX} levels"
+                    ),
                     (None, Invalid::Error) => exec_err!("'{text:.60}' isn't a valid {domain}"),
                 })
             }
