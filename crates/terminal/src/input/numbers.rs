@@ -20,8 +20,8 @@ pub(super) struct Notation {
     /// False if a cell with a decimal point must be a number of JSON.
     pub(super) is_formatted: bool,
     currency: Option<char>,
-    /// True if a cell has digits after its decimal mark.
-    has_fractions: bool,
+    /// The most digits that a cell has after its decimal mark.
+    places: usize,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -73,13 +73,13 @@ impl Notation {
             mark,
             is_formatted: false,
             currency: None,
-            has_fractions: false,
+            places: 0,
         }
     }
 
-    /// True for cells such as `$5` and `9,50`, whose sums must be exact.
+    /// True for cells such as `$5`, `9,5` and `9.50`, whose sums must be exact.
     pub(super) fn has_amounts(self) -> bool {
-        self.currency.is_some() || (self.is_formatted && self.has_fractions)
+        self.currency.is_some() || self.places == 2 || (self.is_formatted && self.places > 0)
     }
 
     /// The notation in which all these cells are numbers with this mark.
@@ -92,7 +92,8 @@ impl Notation {
                 return None;
             }
             notation.is_formatted |= number != *cell;
-            notation.has_fractions |= number.contains('.');
+            let places = number.split_once('.').map_or(0, |it| it.1.len());
+            notation.places = notation.places.max(places);
             is_amount |=
                 currency.is_some() || cell.contains(['.', ',']) || cell.starts_with(['-', '−']);
         }
