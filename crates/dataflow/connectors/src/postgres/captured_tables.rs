@@ -102,7 +102,7 @@ impl CapturedTables {
         for (topic, entry) in &mut self.entries {
             if !entry.is_gone && !found.contains_key(topic) {
                 gone.push(entry.facts.name.clone());
-                entry.leave();
+                entry.leave(settings);
             }
         }
         for (topic, facts) in found {
@@ -375,9 +375,13 @@ impl Entry {
         drift.is_overwritable() && !self.has_stale_keys
     }
 
-    /// Keeps only what shows, if a table comes back, that the topic isn't empty.
-    fn leave(&mut self) {
+    /// Keeps only what shows, if a table comes back, that the topic isn't empty. SQL goes on using the topic's key, so a repair under another key
+    /// would delete every row.
+    fn leave(&mut self, settings: &Settings) {
+        self.drifts.retain(|it| *it == Drift::OtherKey);
         *self = Self {
+            key: self.key.take().filter(|_| settings.tables_topic.is_some()),
+            drifts: std::mem::take(&mut self.drifts),
             facts: Facts {
                 oid: self.facts.oid,
                 ..Facts::default()

@@ -59,6 +59,8 @@ pub struct KeyEntry {
     pub is_primary: bool,
     /// True if `REPLICA IDENTITY USING INDEX` names it.
     pub is_chosen: bool,
+    /// True if it identifies each row, and the table has no other primary key.
+    pub is_usable: bool,
     pub columns: Vec<String>,
 }
 
@@ -196,9 +198,16 @@ impl TableEntry {
             && !self.lacks_key(settings)
     }
 
-    /// True if the options need a key, and the table has no primary one.
+    /// The primary key, or else a unique index of columns that are NOT NULL.
+    pub fn key(&self) -> Option<&KeyEntry> {
+        self.keys.iter().find(|it| {
+            it.is_primary || (it.is_usable && !self.is_partitioned && !self.is_partition)
+        })
+    }
+
+    /// True if the options need a key, and the table has none.
     pub fn lacks_key(&self, settings: &Settings) -> bool {
-        settings.tables_topic.is_some() && !self.keys.iter().any(|key| key.is_primary)
+        settings.tables_topic.is_some() && self.key().is_none()
     }
 
     /// True if the stream has this column. Before version 18 it has no generated ones, even if the catalog lists them as published.
@@ -280,9 +289,12 @@ pub async fn tables(
              ARRAY(
                  SELECT json_build_object(
                      'name', (SELECT relname FROM pg_class WHERE oid = indexrelid), 'is_primary', indisprimary, 'is_chosen', indisreplident,
+                     'is_usable', indisprimary OR (indexprs IS NULL AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary)
+                         AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attnum = ANY ({INDEXED}) AND NOT (attnotnull AND attgenerated = ''))),
                      'columns', ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum = ANY ({INDEXED}))
                  )
                  FROM pg_index i WHERE indrelid = c.oid AND indisunique AND indisvalid AND indimmediate AND indpred IS NULL
+                 ORDER BY indisprimary DESC, indisreplident DESC, indexrelid
              ) AS keys,
              (SELECT coalesce(json_object_agg(attname, attgenerated), '{{}}') FROM pg_attribute
               WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped AND current_setting('server_version_num')::int >= 180000
@@ -379,7 +391,7 @@ pub async fn columns(
                SELECT {INDEXED} FROM pg_index i
                WHERE indrelid = {table} AND indisunique AND indisvalid AND indpred IS NULL
                    AND ARRAY(SELECT attnum FROM stored WHERE attnotnull) OPERATOR(pg_catalog.@>) {INDEXED}
-               ORDER BY indisprimary DESC, indisreplident DESC, indexrelid LIMIT 1
+               ORDER BY indisprimary DESC, indisreplident DESC, indimmediate DESC, indexrelid LIMIT 1
            )
            SELECT attname AS name, atttypid::int8 AS type_oid, atttypmod AS modifier, attnotnull AS is_required,
                format_type(atttypid, atttypmod) || coalesce(' COLLATE ' || nullif(attcollation, 0)::regcollation, '') AS "cast",

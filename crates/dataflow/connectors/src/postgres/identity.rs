@@ -5,8 +5,8 @@
 
 mod steps;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::LazyLock;
 
 use super::captured_tables::Horizon;
 use super::catalog::{KeyEntry, Listing, PublicationEntry, TableEntry};
@@ -116,7 +116,7 @@ impl<'a> Survey<'a> {
     pub fn autoset(
         &self,
         table: &TableEntry,
-    ) -> Option<Result<&'a Identity, ReplicaIdentityError>> {
+    ) -> Option<Result<Cow<'a, Identity>, ReplicaIdentityError>> {
         let (settings, wanted) = (self.settings, self.wanted(table, present(table))?);
         let lost_its_index = table.identity == 'i' && matches!(present(table), OldRow::Missing);
         if !table.is_chosen(settings)
@@ -125,30 +125,36 @@ impl<'a> Survey<'a> {
         {
             return None;
         }
-        let harm = self.harm(table, altered(table, wanted));
+        let harm = self.harm(table, altered(table, &wanted));
         Some(harm.map_or(Ok(wanted), Err))
     }
 
     /// The identity that the options name. Otherwise, a source of SQL changes only one with which deletes would lack the key.
-    fn wanted(&self, table: &TableEntry, old_row: OldRow) -> Option<&'a Identity> {
-        static FULL: LazyLock<Identity> = LazyLock::new(Identity::full);
+    fn wanted(&self, table: &TableEntry, old_row: OldRow) -> Option<Cow<'a, Identity>> {
         let (settings, name) = (self.settings, table.full_name());
         let mut identities = settings.identities.iter();
-        identities.find(|it| it.tables.is_match(&name)).or_else(|| {
-            let key = table.keys.iter().find(|key| key.is_primary)?;
-            let has_key = match old_row {
-                OldRow::Missing => false,
-                OldRow::Full => true,
-                OldRow::Key(sent) => {
-                    covers(sent, &key.columns)
-                        && !settings.has_custom_key(&name)
-                        && !sent.iter().any(|it| {
-                            table.computed.contains(it) && !table.generated.contains_key(it)
-                        })
-                }
-            };
-            (settings.owns_publication() && !has_key).then(|| &*FULL)
-        })
+        identities
+            .find(|it| it.tables.is_match(&name))
+            .map(Cow::Borrowed)
+            .or_else(|| {
+                let key = table.key()?;
+                let has_key = match old_row {
+                    OldRow::Missing => false,
+                    OldRow::Full => true,
+                    OldRow::Key(sent) => {
+                        covers(sent, &key.columns)
+                            && !settings.has_custom_key(&name)
+                            && !sent.iter().any(|it| {
+                                table.computed.contains(it) && !table.generated.contains_key(it)
+                            })
+                    }
+                };
+                let is_enough = !key.is_primary && !settings.has_custom_key(&name);
+                (settings.owns_publication() && !has_key).then(|| match is_enough {
+                    true => Cow::Owned(Identity::of_index(&key.name)),
+                    false => Cow::Owned(Identity::full()),
+                })
+            })
     }
 
     /// The replica identity error that a table would have in any publication.
@@ -168,7 +174,7 @@ impl<'a> Survey<'a> {
             let found = self.planned_identity_error(leaf, present(leaf));
             let blocker = match self.autoset(leaf) {
                 None => found,
-                Some(Ok(wanted)) => self.planned_identity_error(leaf, altered(leaf, wanted)),
+                Some(Ok(wanted)) => self.planned_identity_error(leaf, altered(leaf, &wanted)),
                 Some(Err(refusal)) => found.and(Some(refusal)),
             };
             if let Some(identity_error) = blocker {

@@ -169,7 +169,7 @@ impl Monitor {
         let findings = [
             (
                 names(&|table| table.is_wanted(settings) && table.lacks_key(settings)),
-                "not captured, because the table has no primary key, or a deferrable one. Add one, or name the table in table.exclude.list",
+                "not captured, because the table has no key: a primary key that isn't deferrable, or a unique index of NOT NULL columns. Add one, or name the table in table.exclude.list",
             ),
             (
                 Vec::from_iter(self.gone.iter().cloned()),

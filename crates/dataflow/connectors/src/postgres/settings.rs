@@ -23,6 +23,7 @@ pub enum SnapshotMode {
 }
 
 /// A replica identity that the user wants for some tables.
+#[derive(Clone)]
 pub struct Identity {
     pub tables: Regex,
     /// As in `pg_class.relreplident`.
@@ -39,6 +40,15 @@ impl Identity {
             code: 'f',
             sql: "FULL".to_owned(),
             index: String::new(),
+        }
+    }
+
+    pub fn of_index(name: &str) -> Self {
+        Self {
+            code: 'i',
+            sql: format!("USING INDEX {}", super::session::identifier(name)),
+            index: name.to_owned(),
+            ..Self::full()
         }
     }
 }

@@ -11,6 +11,7 @@ fn table(identity: char, key: &str, generated: Option<char>) -> TableEntry {
         name: "t_pkey".to_owned(),
         is_primary: true,
         is_chosen: false,
+        is_usable: true,
         columns: names(key),
     });
     TableEntry {
