@@ -78,7 +78,8 @@ public class RunCases {
     }
 
     static Map<String, String> options(List<String> lines, String prefix) {
-        Map<String, String> options = new HashMap<>(Map.of("converter.type", "value"));
+        // Mainstem keeps a null by default, and Java does on request.
+        Map<String, String> options = new HashMap<>(Map.of("converter.type", "value", "replace.null.with.default", "false"));
         lines.stream().filter(line -> line.startsWith(prefix))
             .map(line -> line.substring(prefix.length()).split("=", 2)).forEach(pair -> options.put(pair[0], pair[1]));
         return options;
@@ -98,7 +99,7 @@ public class RunCases {
     }
 
     static HeaderConverter json(boolean hasSchemas) {
-        return build("JsonConverter", List.of("schemas.enable=" + hasSchemas, "replace.null.with.default=false"), "");
+        return build("JsonConverter", List.of("schemas.enable=" + hasSchemas), "");
     }
 
     static SchemaAndValue decode(HeaderConverter converter, String text) {

@@ -10,6 +10,9 @@ def source(postgres, name, options):
     return {
         "connector.class": "io.debezium.connector.postgresql.PostgresConnector",
         "plugin.name": "pgoutput",
+        # Debezium's behavior, so that both can be compared, and a test can repair by hand.
+        "drift.repair.enabled": False,
+        "include.unknown.datatypes": False,
         "database.hostname": "127.0.0.1",
         "database.port": postgres.port,
         "database.user": "postgres",

@@ -249,7 +249,9 @@ def to_sqlite(topic, name, exists):
     if exists:
         file.execute(f"CREATE TABLE {name} (id INT, {topic.columns(lambda row: matching(row.column)[1])})")
     yield jdbc(f"jdbc:sqlite:{DIR}/{name}.db", name)
-    yield [dict(row) for row in file.execute(f"SELECT * FROM {name}")]
+    decimals = {column["name"] for column in file.execute(f"PRAGMA table_info({name})") if column["type"].startswith("DECIMAL")}
+    rows = map(dict, file.execute(f"SELECT * FROM {name}"))
+    yield [{key: value.decode() if key in decimals and isinstance(value, bytes) else value for key, value in row.items()} for row in rows]
 
 
 def in_mysql(column: str) -> str:
@@ -496,7 +498,7 @@ def section(family, topic):
     columns = {result[0]: judge(family, topic, *result) for result in results}
     note = ""
     if topic.rows is type_rows.POSTGRES:
-        note = "The source has its default options. The last three columns replace `JsonConverter` on the way to an existing table of PostgreSQL.\n\n"
+        note = "The source has Debezium's default options. The last three columns replace `JsonConverter` on the way to an existing table of PostgreSQL.\n\n"
         for title, converter in [("Avro", "avro"), ("Protobuf", "protobuf"), ("JSON Schema", "json-schema")]:
             other = captured(converter)
             # A status lists few warnings, and Protobuf adds one for each null array.

@@ -87,6 +87,9 @@ CREATE DATABASE IF NOT EXISTS {self.DATABASE} CHARACTER SET utf8mb4;
         """The configuration of a connector that captures `DATABASE`."""
         return {
             "connector.class": self.CLASS,
+            # Debezium's behavior, so that both can be compared, and a test can repair by hand.
+            "drift.repair.enabled": False,
+            "enable.time.adjuster": True,
             "database.hostname": "127.0.0.1",
             "database.port": self.port,
             "database.user": self.CAPTURE_USER,

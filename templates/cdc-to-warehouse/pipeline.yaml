@@ -36,7 +36,6 @@ sources:
     database.password: ${password}
     topic.prefix: raw
     table.include.list: store.customers,store.purchases
-    value.converter.replace.null.with.default: false
     # Only for PostgreSQL:
     database.dbname: ${database}
     slot.name: ${slot}
@@ -45,14 +44,14 @@ sources:
 sinks:
   current_purchases:
     from: purchase_facts
-    connector: iceberg
-    mode: upsert                # one row for each purchase, as in the database
+    connector: iceberg          # one row for each purchase, as in the database
     warehouse: ${data}/lake
     table: store.current_purchases
     commit.interval.ms: 2000    # a longer interval leaves fewer files to merge
   purchase_history:
     from: purchase_facts
     connector: iceberg
+    mode: append                # one row for each change
     warehouse: ${data}/lake
     table: store.purchases
     commit.interval.ms: 2000

@@ -28,6 +28,7 @@ sinks:
   ${prefix}lake:
     from: ${prefix}order_payment_status
     connector: iceberg
+    mode: append                # one row for each change
     warehouse: ${data}/lake
     table: demo.order_payment_status
     commit.interval.ms: 2000

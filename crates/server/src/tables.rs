@@ -162,7 +162,6 @@ fn connector(table: &TopicTable, lake: &[(&'static str, String)]) -> KeptConnect
         ),
         ("iceberg.tables", &name),
         ("iceberg.tables.auto-create-enabled", "true"),
-        ("iceberg.tables.evolve-schema-enabled", "true"),
         ("key.converter", AUTO),
         ("value.converter", AUTO),
     ];

@@ -48,11 +48,7 @@ struct Registered {
 }
 
 fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, InvalidOption> {
-    let options = [
-        (URL, config.text(URL)),
-        ("replace.null.with.default", "false"),
-        ("ignore.default.for.nullables", "true"),
-    ];
+    let options = [(URL, config.text(URL))];
     let build = |plugin: Plugin<dyn Converter>| {
         let config = Config::of(plugin.options, &options).map_err(|mut all| all.remove(0))?;
         (plugin.new)(&config, part)

@@ -31,7 +31,7 @@ const OPTIONS: [OptionDef; SHARED_OPTIONS + 8] = with_shared_options(&[
     OptionDef::new("connect.meta.data", Boolean, "true", "Keeps Connect's names, versions and parameters in properties such as `connect.name`."),
     OptionDef::new("enhanced.avro.schema.support", Boolean, "false", "Writes enums as enums instead of strings, and keeps the namespace in the field names of a union."),
     OptionDef::new("scrub.invalid.names", Boolean, "false", "Replaces the characters that Avro doesn't allow in names."),
-    OptionDef::new("ignore.default.for.nullables", Boolean, "false", "Keeps a null instead of writing the field's default."),
+    OptionDef::new("ignore.default.for.nullables", Boolean, "true", "Keeps a null instead of writing the field's default."),
     OptionDef::new("allow.optional.map.keys", Boolean, "false", "Writes a map with optional string keys as an Avro map instead of an array of entries."),
     OptionDef::new("discard.type.doc.default", Choice(&["false"]), "false", "Docs and enum defaults always become parameters."),
     OptionDef::new("flatten.singleton.unions", Choice(&["false"]), "false", "A union with one branch is always a struct."),

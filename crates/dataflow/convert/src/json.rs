@@ -2,13 +2,13 @@
 //!
 //! The schema is most of an envelope, and it rarely changes. So the converter prints and parses each schema once.
 
+pub mod compact;
 pub(crate) mod error;
 pub(crate) mod read;
 pub(crate) mod scanner;
 mod schema;
 pub(crate) mod write;
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -37,6 +37,12 @@ pub(crate) const PLUGIN: Plugin<dyn Converter> = Plugin {
             "true",
             "Each record is an object with the fields `schema` and `payload`.",
         ),
+        OptionDef::new(
+            "schemas.compact",
+            OptionType::Boolean,
+            "false",
+            "Only in Mainstem: a change event names its types in a few bytes, and has no envelope. Both forms can be read.",
+        ),
         OptionDef::optional(
             "schema.content",
             OptionType::String,
@@ -51,7 +57,7 @@ pub(crate) const PLUGIN: Plugin<dyn Converter> = Plugin {
         OptionDef::new(
             "replace.null.with.default",
             OptionType::Boolean,
-            "true",
+            "false",
             "A null becomes the default of its field.",
         ),
         OptionDef::optional(
@@ -86,7 +92,6 @@ pub fn read_plain(json: &[u8]) -> Result<Value, BadRecord> {
 pub fn read_typed(schema: &Schema, json: &[u8]) -> Result<Value, BadRecord> {
     let reader = Reader {
         replaces_null: false,
-        has_replaced_null: &Cell::default(),
     };
     Scanner::whole(json, |json| reader.value(schema, json)).map_err(BadRecord::new)
 }
@@ -94,13 +99,15 @@ pub fn read_typed(schema: &Schema, json: &[u8]) -> Result<Value, BadRecord> {
 struct JsonConverter {
     is_key: bool,
     has_envelope: bool,
+    is_compact: bool,
     fixed_schema: Option<Arc<Schema>>,
-    has_replaced_null: Cell<bool>,
     writer: Writer,
     printed: SchemaCache<Vec<u8>>,
     /// Schemas by their text.
     parsed: BTreeMap<Box<[u8]>, Arc<Schema>>,
     parsed_bytes: usize,
+    /// For each topic, the start of its last compact event, and its schema.
+    last_compact: BTreeMap<String, (Vec<u8>, Arc<Schema>)>,
 }
 
 fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, InvalidOption> {
@@ -120,8 +127,8 @@ fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, InvalidOption>
     Ok(Box::new(JsonConverter {
         is_key: matches!(part, Part::Key),
         has_envelope,
+        is_compact: has_envelope && config.boolean("schemas.compact"),
         fixed_schema,
-        has_replaced_null: Cell::default(),
         writer: Writer {
             decimals,
             replaces_null,
@@ -129,15 +136,24 @@ fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, InvalidOption>
         printed: SchemaCache::default(),
         parsed: BTreeMap::new(),
         parsed_bytes: 0,
+        last_compact: BTreeMap::new(),
     }))
 }
 
 impl Converter for JsonConverter {
-    fn decode(&mut self, _: &str, bytes: Option<&[u8]>) -> Result<Datum, ConvertError> {
+    fn decode(&mut self, topic: &str, bytes: Option<&[u8]>) -> Result<Datum, ConvertError> {
         let datum = match bytes {
             None => Ok(Datum::default()),
             Some([]) if !self.has_envelope => Ok(Datum::default()),
             Some([0, _, _, _, _, ..]) => Err(JsonError::Framed),
+            Some(bytes)
+                if self.has_envelope
+                    && let Some(schema) = self.compact_schema(topic, bytes) =>
+            {
+                let value =
+                    Scanner::whole(bytes, |json| compact::read(self.reader(), &schema, json));
+                value.map(|it| Datum::new(schema, it))
+            }
             Some(bytes) if self.has_envelope && self.fixed_schema.is_none() => {
                 Scanner::whole(bytes, |json| self.read_envelope(json))
             }
@@ -170,23 +186,49 @@ impl Converter for JsonConverter {
         written.map_err(BadRecord::new)?;
         Ok(true)
     }
-
-    fn has_replaced_null(&self) -> bool {
-        self.has_replaced_null.get()
-    }
 }
 
 impl JsonConverter {
-    fn reader(&self) -> Reader<'_> {
+    fn reader(&self) -> Reader {
         Reader {
             replaces_null: self.writer.replaces_null,
-            has_replaced_null: &self.has_replaced_null,
         }
     }
 
+    /// `None` unless the bytes are a compact event.
+    fn compact_schema(&mut self, topic: &str, event: &[u8]) -> Option<Arc<Schema>> {
+        if let Some((start, schema)) = self.last_compact.get(topic)
+            && event.starts_with(start)
+        {
+            return Some(schema.clone());
+        }
+        let text = mainstem_schema::compact::schema(event)?;
+        let schema = Scanner::whole(text.as_bytes(), |json| self.read_schema(json)).ok()??;
+        if self.last_compact.len() >= CACHE_ENTRIES_MAX {
+            self.last_compact.clear();
+        }
+        if let Some(start) = mainstem_schema::compact::start(text.as_bytes()) {
+            self.last_compact
+                .insert(topic.to_owned(), (start.to_vec(), schema.clone()));
+        }
+        Some(schema)
+    }
+
     fn write_envelope(&mut self, datum: &Datum, out: &mut Vec<u8>) -> Result<(), JsonError> {
+        if let Some(event) = datum
+            .schema
+            .as_ref()
+            .filter(|it| self.is_compact && compact::is_event(it))
+        {
+            out.extend_from_slice(self.printed.get_or_try(event, || compact::start(event))?);
+            return compact::write(event, &datum.value, out);
+        }
         out.extend_from_slice(b"{\"schema\":");
         out.extend_from_slice(match &datum.schema {
+            Some(key) if self.is_compact && self.is_key && !key.fields().is_empty() => self
+                .printed
+                .get_or_try(key, || compact::key_schema(key))?
+                .as_slice(),
             Some(schema) => self
                 .printed
                 .get_or_try(schema, || schema::print(schema, self.writer))?

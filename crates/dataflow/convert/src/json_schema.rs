@@ -8,7 +8,6 @@ mod tests;
 mod to_connect;
 mod values;
 
-use std::cell::Cell;
 use std::sync::Arc;
 
 use mainstem_plugin::OptionType::{Boolean, Choice};
@@ -51,7 +50,7 @@ const OPTIONS: [OptionDef; SHARED_OPTIONS + 7] = with_shared_options(&[
     OptionDef::new(
         "ignore.default.for.nullables",
         Boolean,
-        "false",
+        "true",
         "Keeps a null instead of using the field's default.",
     ),
     OptionDef::new(
@@ -97,7 +96,6 @@ struct JsonSchema {
     leaves_objects_open: bool,
     follows_required: bool,
     validates: bool,
-    has_replaced_null: Cell<bool>,
 }
 
 struct Schemas {
@@ -119,7 +117,6 @@ impl JsonSchema {
             leaves_objects_open: config.boolean("object.additional.properties"),
             follows_required: config.boolean("use.optional.for.nonrequired"),
             validates: config.boolean("json.fail.invalid.schema"),
-            has_replaced_null: Cell::default(),
         }
     }
 }
@@ -170,10 +167,6 @@ impl Format for JsonSchema {
             schemas.connect.clone(),
             value.map_err(BadRecord::new)?,
         ))
-    }
-
-    fn has_replaced_null(&self) -> bool {
-        self.has_replaced_null.get()
     }
 }
 

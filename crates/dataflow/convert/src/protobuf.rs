@@ -81,7 +81,7 @@ const OPTIONS: [OptionDef; SHARED_OPTIONS + 13] = with_shared_options(&[
     OptionDef::new(
         "ignore.default.for.nullables",
         Boolean,
-        "false",
+        "true",
         "Keeps a null instead of writing the field's default.",
     ),
     OptionDef::optional(

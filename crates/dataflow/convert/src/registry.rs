@@ -48,11 +48,6 @@ pub trait Format: 'static {
     fn reader(&self, schema: Arc<mainstem_schema::Schema>) -> Result<Self::Reader, BadRecord>;
 
     fn read(&self, reader: &mut Self::Reader, payload: &[u8]) -> Result<Datum, BadRecord>;
-
-    /// See [`Converter::has_replaced_null`].
-    fn has_replaced_null(&self) -> bool {
-        false
-    }
 }
 
 /// A Connect schema in the language of a format.
@@ -249,10 +244,6 @@ impl<F: Format> Converter for RegistryConverter<F> {
         wire::write_header(id, out);
         self.format.write(&derived.writer, &datum.value, out)?;
         Ok(true)
-    }
-
-    fn has_replaced_null(&self) -> bool {
-        self.format.has_replaced_null()
     }
 
     fn resolve(&mut self) -> Pending<'_, ()> {

@@ -165,10 +165,7 @@ struct Notation([Box<dyn Converter>; 2]);
 impl Notation {
     fn new() -> Self {
         Self(["false", "true"].map(|has_schemas| {
-            let options = [
-                ("schemas.enable", has_schemas),
-                ("replace.null.with.default", "false"),
-            ];
+            let options = [("schemas.enable", has_schemas)];
             build(CONVERTERS, "JsonConverter", &options, "").unwrap()
         }))
     }

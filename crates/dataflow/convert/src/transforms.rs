@@ -65,7 +65,7 @@ pub static TRANSFORMS: &[Plugin<dyn Transform>] = &[
 const REPLACE_NULL: OptionDef = OptionDef::new(
     "replace.null.with.default",
     OptionType::Boolean,
-    "true",
+    "false",
     "A null becomes the default of its field.",
 );
 

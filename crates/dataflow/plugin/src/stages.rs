@@ -72,11 +72,6 @@ pub trait Converter {
         out: &mut Vec<u8>,
     ) -> Result<bool, ConvertError>;
 
-    /// True once decoding has turned a null into the default of an optional field.
-    fn has_replaced_null(&self) -> bool {
-        false
-    }
-
     /// Fetches what the last call lacked. If the registry refuses, this succeeds, and the next try reports a bad record.
     fn resolve(&mut self) -> Pending<'_, ()> {
         Box::pin(async { Ok(()) })

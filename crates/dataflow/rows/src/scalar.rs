@@ -8,6 +8,7 @@ pub mod jsonb;
 pub mod loops;
 pub mod number;
 pub mod numeric;
+pub mod printed;
 pub mod time;
 pub mod value;
 

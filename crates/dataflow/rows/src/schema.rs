@@ -153,6 +153,9 @@ pub struct TopicSchema {
     /// The SQL expression of each column that isn't a field of the records, by column name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub computed: BTreeMap<String, String>,
+    /// The whole numbers of a view that are `numeric` in PostgreSQL, such as a sum of BIGINTs. Their quotients are exact.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub numerics: Vec<String>,
     /// Set for the result of a view that writes closed windows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed: Option<ClosedWindows>,
@@ -194,6 +197,7 @@ impl TopicSchema {
             computed: BTreeMap::new(),
             closed: None,
             has_corrections: false,
+            numerics: Vec::new(),
             follows: None,
             watermark: None,
         }

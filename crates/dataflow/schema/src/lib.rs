@@ -5,6 +5,7 @@
 
 pub mod avro;
 pub mod client;
+pub mod compact;
 mod comparison;
 mod connect_type;
 mod diff;

@@ -21,6 +21,7 @@ mod fit;
 mod identity;
 mod job;
 mod literal;
+pub(crate) mod long_decimal;
 pub(crate) mod mysql;
 mod mysql_kind;
 mod null_keys;

@@ -22,6 +22,7 @@ pub use database::cell::{DatabaseValue, Double, Either};
 pub use database::certificate::DatabaseServer;
 pub use database::definition::AllowedDdl;
 pub use database::dialect::DatabaseDialect;
+pub use database::long_decimal::SQLITE_EXACT_DECIMAL;
 pub use database::mysql::server::{MysqlServer, MysqlSslMode};
 pub use database::plan::RowChange;
 pub use database::postgres::query_postgres;

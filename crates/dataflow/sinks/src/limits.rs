@@ -105,8 +105,10 @@ pub const RANGE_PAGES: u64 = 128;
 /// Rows that a table of MySQL may have without a key. One query must read them all.
 pub const UNORDERED_ROWS_MAX: usize = 100_000;
 
-/// SQLite turns a decimal into a floating-point number, which keeps this many digits. A longer one is stored as text.
+/// SQLite turns a decimal into a floating-point number, which keeps this many digits.
 pub const SQLITE_DIGITS_MAX: u8 = 15;
+/// The digits after the point from which a decimal is taken for a quotient, which SQLite may round.
+pub const SQLITE_ROUNDED_PLACES: i32 = 20;
 /// The name of a column in Glue's entry of a table.
 pub(crate) const GLUE_NAME_BYTES_MAX: usize = 255;
 /// Its type, with the names of all nested fields.

@@ -20,7 +20,7 @@ use mainstem_syntax::statement::{Computed, Parsed, generated, parse_with};
 use crate::meaning::{declare_domains, stored_as};
 use crate::memory;
 use crate::now::run_now;
-use crate::planner::{frame_in, planner};
+use crate::planner::{frame_by, planner};
 use crate::tree::Tree;
 
 const TABLE: &str = "record";
@@ -101,7 +101,7 @@ impl ColumnScope {
         let query =
             generated(&format!("SELECT {text}\nAS \"$value\" FROM {TABLE}")).map_err(refusal)?;
         declare_domains(&self.context, [(TABLE, &self.columns[..])]);
-        let planned = run_now(frame_in(&self.context, &query, None))?;
+        let planned = run_now(frame_by(&self.context, &query, (false, None)))?;
         let (state, plan) = planned.frame.into_parts();
         check(&over_table(&plan, 0)?)?;
         let expr = over_table(&memory::optimize(&state, &plan)?, 0)?;

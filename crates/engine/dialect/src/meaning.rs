@@ -21,7 +21,9 @@ mod lateral;
 mod mixtures;
 mod operators;
 mod precedence;
+mod printing;
 mod quoted;
+mod quotients;
 mod regexes;
 mod relations;
 mod rewrite;
@@ -44,6 +46,7 @@ mod zones;
 
 use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::datatypes::{DataType, Field, Schema};
@@ -54,14 +57,14 @@ use datafusion::prelude::SessionContext;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 use futures::FutureExt;
-use mainstem_rows::schema::quoted;
+use mainstem_rows::schema::{TopicSchema, quoted};
 use mainstem_syntax::error::{SqlError, refusal};
 use mainstem_syntax::planner_error::with_written_call;
 use mainstem_syntax::statement;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use aliases::ColumnAliases;
-pub use average::is_rounded;
+pub use average::{is_rounded, rounded_average};
 pub(crate) use domains::TextOperators;
 pub use domains::{ResultTypes, declare_domains, mark_domains, representatives};
 pub use doubles::NORMAL;
@@ -72,6 +75,7 @@ pub(crate) use operators::Operators;
 pub use precedence::regroup_all;
 pub(crate) use series::Series;
 pub use warnings::syntax_warnings;
+use widths::Numerics;
 
 /// The rules by which a query computes. A stored view keeps its edition, because it takes rows back by computing them again.
 ///
@@ -92,12 +96,48 @@ pub enum Edition {
     Correcting,
 }
 
+/// What a job keeps from the statement that created it, because its state and its keys depend on it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Conventions {
+    /// True if quotients have their digits, and values have PostgreSQL's text. A job of release 0.5 has its own.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_exact: bool,
+    /// `None` is UTC.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
+}
+
+impl Conventions {
+    /// Those of a new statement.
+    pub fn new(zone: Option<Tz>) -> Self {
+        Self {
+            is_exact: true,
+            time_zone: zone.map(|it| it.to_string()),
+        }
+    }
+}
+
+/// How one query is planned.
+#[derive(Clone, Copy)]
+pub(crate) struct Reading {
+    pub(crate) edition: Edition,
+    pub(crate) is_exact: bool,
+    pub(crate) zone: Option<Tz>,
+    /// False if the local times of the result become instants.
+    pub(crate) keeps_local_times: bool,
+}
+
 /// A query that is ready for the optimizer.
 pub struct AnalysedPlan {
     /// The plan with the expressions as the user wrote them.
     pub written: LogicalPlan,
     pub plan: LogicalPlan,
     pub types: ResultTypes,
+    /// See [`TopicSchema::numerics`].
+    pub numerics: Vec<String>,
+    /// True if it turns a timestamp into text.
+    pub prints_time: bool,
     /// True if ordinary values can give another result than with [`Edition::DataFusion`].
     pub is_corrected: bool,
     /// Where the query ignores the time zone of its session, or mixes unrelated types.
@@ -124,27 +164,66 @@ pub(crate) fn install(context: &SessionContext) {
     context.register_udf(text::TypeName.function(1, DataType::Utf8));
 }
 
-/// Plans a query that computes in UTC.
+/// Tells a planner what Arrow's types don't say about the columns of its tables.
+pub fn declare_tables<'a>(
+    context: &SessionContext,
+    tables: impl Iterator<Item = (&'a String, &'a TopicSchema)> + Clone,
+) {
+    declare_domains(
+        context,
+        tables.clone().map(|(name, it)| (&**name, &it.columns[..])),
+    );
+    let numerics = tables.map(|(name, it)| (name.clone(), it.numerics.clone()));
+    let (numerics, state) = (Numerics(numerics.collect()), context.state_ref());
+    state.write().config_mut().set_extension(Arc::new(numerics));
+}
+
+/// Plans the query of a job. An `INSERT` writes its local times as instants.
 pub async fn plan(
     state: &SessionState,
     query: &ast::Query,
-    edition: Edition,
+    (edition, conventions): (Edition, &Conventions),
+    is_insert: bool,
 ) -> Result<AnalysedPlan> {
-    plan_in(state, query, edition, None).await
+    let zone = conventions
+        .time_zone
+        .as_deref()
+        .map(str::parse)
+        .transpose()?;
+    let reading = Reading {
+        edition,
+        is_exact: conventions.is_exact,
+        zone,
+        keeps_local_times: zone.is_some() && !is_insert,
+    };
+    plan_in(state, query, reading).await
 }
 
 pub(crate) async fn plan_in(
     state: &SessionState,
     query: &ast::Query,
-    edition: Edition,
-    zone: Option<Tz>,
+    reading: Reading,
 ) -> Result<AnalysedPlan> {
-    let error = match plan_once(state, query, edition, zone).await {
+    let planned = plan_named(state, query, reading).await?;
+    // Only a plan with a zone tells local times from instants, whose text has an offset.
+    if planned.prints_time && reading.zone.is_none() {
+        let zone = Some(zoned::UTC.parse()?);
+        return plan_named(state, query, Reading { zone, ..reading }).await;
+    }
+    Ok(planned)
+}
+
+async fn plan_named(
+    state: &SessionState,
+    query: &ast::Query,
+    reading: Reading,
+) -> Result<AnalysedPlan> {
+    let error = match Box::pin(plan_once(state, query, reading)).await {
         Err(error) => error,
         meant => return meant,
     };
     match cast_names::with_distinct_names(query, &error) {
-        Some(renamed) => plan_once(state, &renamed, edition, zone)
+        Some(renamed) => Box::pin(plan_once(state, &renamed, reading))
             .await
             .or(Err(error)),
         None => Err(error),
@@ -154,14 +233,17 @@ pub(crate) async fn plan_in(
 async fn plan_once(
     state: &SessionState,
     query: &ast::Query,
-    edition: Edition,
-    zone: Option<Tz>,
+    reading: Reading,
 ) -> Result<AnalysedPlan> {
+    let Reading { edition, zone, .. } = reading;
     let mut corrected = Box::new(query.clone());
     if edition != Edition::DataFusion {
         syntax::correct(&mut corrected).map_err(refusal)?;
     }
     let is_respelled = *corrected != *query;
+    if reading.is_exact {
+        quotients::mark_casts(&mut corrected);
+    }
     crate::window::mark(&mut corrected).map_err(refusal)?;
     fold_capitals(state, &mut corrected).await;
     crate::nested::prepare(&mut corrected).map_err(refusal)?;
@@ -182,22 +264,32 @@ async fn plan_once(
     let written = written.map_err(|error| with_written_call(error, query))?;
     cast_names::check_groups(&written)?;
     let written = lateral::rank(crate::window::lower(state, written)?)?;
-    let (plan, types) = domains::correct(state, written.clone(), zone.is_some())?;
-    let (plan, mut warnings) = match zone {
-        Some(zone) => zoned::correct(plan, zone)?,
+    let (plan, mut types) = domains::correct(state, written.clone(), zone.is_some())?;
+    let (plan, warnings) = match zone {
+        Some(zone) => zoned::correct(plan, zone, reading.keeps_local_times.then_some(&mut types))?,
         None => (plan, Vec::new()),
     };
-    let (plan, is_rewritten) = match edition {
-        Edition::DataFusion => (plan, false),
-        _ => rewrite::correct(plan, &mut warnings)?,
-    };
-    Ok(AnalysedPlan {
+    let mut planned = AnalysedPlan {
         written,
         plan,
         types,
-        is_corrected: is_respelled || is_rewritten,
+        numerics: Vec::new(),
+        prints_time: false,
+        is_corrected: is_respelled,
         warnings,
-    })
+    };
+    if edition != Edition::DataFusion {
+        let declared = state.config().get_extension::<Numerics>();
+        let declared = declared.filter(|_| reading.is_exact).unwrap_or_default();
+        let (plan, numerics) = widths::correct(planned.plan, &declared)?;
+        let rewritten = rewrite::correct(plan, reading.is_exact, &mut planned.warnings)?;
+        (planned.plan, planned.prints_time) = (rewritten.plan, rewritten.prints_time);
+        planned.is_corrected |= rewritten.is_corrected;
+        planned
+            .numerics
+            .extend(numerics.into_iter().filter(|_| reading.is_exact));
+    }
+    Ok(planned)
 }
 
 /// Turns a panic of the planner into an error. Planning changes nothing outside itself, so the caller can go on.

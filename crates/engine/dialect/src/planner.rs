@@ -109,8 +109,23 @@ pub async fn frame_in(
     query: &ast::Query,
     zone: Option<Tz>,
 ) -> Result<PlannedQuery> {
+    frame_by(context, query, (true, zone)).await
+}
+
+/// See [`meaning::Conventions::is_exact`].
+pub(crate) async fn frame_by(
+    context: &SessionContext,
+    query: &ast::Query,
+    (is_exact, zone): (bool, Option<Tz>),
+) -> Result<PlannedQuery> {
     let state = context.state();
-    let meant = meaning::guarded(meaning::plan_in(&state, query, Edition::PostgreSql, zone));
+    let reading = meaning::Reading {
+        edition: Edition::PostgreSql,
+        is_exact,
+        zone,
+        keeps_local_times: false,
+    };
+    let meant = meaning::guarded(meaning::plan_in(&state, query, reading));
     let meant = meant.await.map_err(refusal)??;
     Ok(PlannedQuery {
         result: Arc::new(meant.result()),

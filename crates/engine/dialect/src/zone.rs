@@ -9,8 +9,9 @@ use datafusion::common::{Result, exec_datafusion_err, exec_err};
 use jiff::SignedDuration;
 use jiff::civil::Date;
 use mainstem_rows::limits::DAY;
+use mainstem_rows::scalar::calendar::INFINITE_TIME;
+use mainstem_rows::scalar::printed;
 use mainstem_rows::scalar::timestamp;
-use mainstem_stdx::time_pattern::OffsetStyle;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
 
@@ -60,10 +61,11 @@ pub(crate) fn has_offset(text: &str) -> bool {
 
 /// An instant as PostgreSQL prints it: `2026-01-31 12:00:00.5-07`.
 pub(crate) fn print(instant: i64, zone: Tz) -> Result<String> {
-    let local = Conversion::ToLocal.in_any_year(instant, zone)?;
-    let mut text = clock(local)?;
-    OffsetStyle::Shortest.write((local - instant) / 1_000_000, &mut text);
-    Ok(text)
+    let offset = match instant.unsigned_abs() >= INFINITE_TIME.unsigned_abs() {
+        true => 0,
+        false => Conversion::ToLocal.in_any_year(instant, zone)? - instant,
+    };
+    Ok(printed::instant(instant, offset))
 }
 
 fn clock(time: i64) -> Result<String> {

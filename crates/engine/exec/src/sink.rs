@@ -175,20 +175,6 @@ impl SinkJob {
         }
     }
 
-    /// A warning if SQLite gets a decimal as text. Any sum of decimals is that long.
-    pub fn caution(&self) -> Option<String> {
-        use mainstem_sinks::limits::SQLITE_DIGITS_MAX as MAX;
-        let is_sqlite = matches!(self.target, Target::Sqlite { .. });
-        let mut columns = self.from.columns.iter().filter(|_| is_sqlite);
-        columns.find_map(|column| match (&column.name, &column.column_type) {
-            (name, &ColumnType::Decimal(digits, scale)) if digits > MAX => Some(format!(
-                "SQLite keeps {MAX} digits of a number, so a new table stores {name:?} as TEXT, where 5.00 sorts after 12.50\n  to store a number, write this in the view: CAST(... AS DECIMAL({MAX}, {}))",
-                scale.min(MAX.cast_signed())
-            )),
-            _ => None,
-        })
-    }
-
     /// What a crash can do to its rows.
     pub fn guarantee(&self) -> Guarantee {
         match &self.target {
@@ -369,11 +355,15 @@ impl SinkJob {
         decoder
     }
 
-    /// The rows to copy. Only a database holds a NULL in a key, so such rows are dead letters elsewhere.
+    /// The rows to copy. If the target can't hold a NULL in a key, such rows are dead letters.
     fn rows(&self) -> TopicSchema {
         let mut rows = self.from.clone();
-        let is_database = matches!(self.target, Target::Sqlite { .. } | Target::Server { .. });
-        if !self.is_history && !is_database {
+        let holds_null = match self.target {
+            Target::Sqlite { .. } | Target::Server { .. } => true,
+            Target::Iceberg(_) => self.lake_form.has_null_keys,
+            Target::Other(_) => false,
+        };
+        if !self.is_history && !holds_null {
             for at in &rows.primary_key {
                 if let Some(column) = rows.columns.get_mut(*at) {
                     column.nullable = false;

@@ -10,6 +10,7 @@ mod first_word;
 mod function;
 mod inline;
 mod input;
+mod keys;
 mod line_ends;
 mod named_windows;
 mod operators;

@@ -135,6 +135,7 @@ impl ViewBody {
         let ViewPlan {
             pipeline,
             columns,
+            numerics,
             primary_key,
             missing_key,
             is_source,
@@ -154,6 +155,7 @@ impl ViewBody {
             watermark,
             closed,
             follows: follows.map(|source| pipeline.sources[source].schema.topic.clone()),
+            numerics,
             has_corrections: pipeline.corrects(),
             has_hidden_key: missing_key.is_some(),
             primary_key: if is_source {
@@ -163,10 +165,8 @@ impl ViewBody {
             },
             ..TopicSchema::of_json(columns)
         };
-        let decoders = pipeline.sources.iter().map(|source| {
-            let topic = Str::from(&source.schema.topic);
-            (topic, source.decoder())
-        });
+        let sources = pipeline.sources.iter();
+        let decoders = sources.map(|it| (Str::from(&it.schema.topic), it.decoder()));
         let body = Self {
             decoders: decoders.collect(),
             relays: relays(&pipeline, topics),

@@ -15,6 +15,8 @@ pub struct ViewPlan {
     pub pipeline: StagePipeline,
     /// The columns of the result.
     pub columns: Vec<Column>,
+    /// See `TopicSchema::numerics`.
+    pub numerics: Vec<String>,
     /// The columns that identify a row. Empty if rows are only added.
     pub primary_key: Vec<usize>,
     /// Set if the last column is a hidden key: why the others are none.

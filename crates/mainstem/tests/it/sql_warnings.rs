@@ -30,7 +30,7 @@ fn a_view_doubts_a_column_until_a_record_has_it() {
     assert_eq!(warnings(&node, "SELECT n FROM o"), "");
     let found = warnings(&node, "SELECT n FROM o WHERE order_date IS NULL");
     assert!(found.contains(missing), "{found}");
-    let found = warnings(&node, "SELECT n / 1000000.0 FROM o");
+    let found = warnings(&node, "SELECT n * 0.01 / 3000000000000000000 FROM o");
     assert!(found.contains("a quotient"), "{found}");
     let view = "CREATE MATERIALIZED VIEW v AS SELECT order_date, n FROM o;";
     let wanted = format!("warning: v: {missing}\n");

@@ -89,8 +89,6 @@ pub(crate) struct Chosen<T: ?Sized + 'static> {
     pub(crate) plugin: &'static Plugin<T>,
     config: Config,
     part: Part,
-    /// The full name of its option that keeps a NULL, with the value that does so. `None` if the user has set the option.
-    pub(crate) keeps_null: Option<String>,
 }
 
 impl<T: ?Sized> Chosen<T> {
@@ -103,7 +101,6 @@ impl<T: ?Sized> Clone for Chosen<T> {
     fn clone(&self) -> Self {
         Self {
             config: self.config.clone(),
-            keeps_null: self.keeps_null.clone(),
             ..*self
         }
     }

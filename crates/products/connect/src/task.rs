@@ -12,7 +12,6 @@ mod drifts;
 mod inputs;
 mod last_versions;
 mod letters;
-mod nulls;
 mod outbox;
 mod points;
 mod probe;

@@ -11,7 +11,7 @@ use std::cell::LazyCell;
 use std::path::{Path, PathBuf};
 
 use datafusion::sql::sqlparser::ast;
-use mainstem_dialect::meaning::Edition;
+use mainstem_dialect::meaning::{Conventions, Edition};
 use mainstem_exec::sink::SinkJob;
 use mainstem_jobs::Body;
 use mainstem_rows::schema::TopicSchema;
@@ -35,6 +35,7 @@ pub(crate) struct Draft<'a> {
     /// Paths in the statement are relative to it.
     pub(crate) directory: &'a Path,
     pub(crate) catalog: &'a Catalog,
+    pub(crate) conventions: Conventions,
 }
 
 /// A planned view or `INSERT`.
@@ -71,6 +72,7 @@ impl Draft<'_> {
         let expansion = self.catalog.expand(&mut query)?.expansion;
         let mut view = View::new(name, query, options, self.catalog.topics())?;
         view.edition = edition;
+        view.adopt(&self.conventions)?;
         check_topic(name, &view.topic, self.catalog)?;
         let (body, result) = view.plan_or_store(may_store)?;
         let is_on_flink = view.flink.is_some();
@@ -86,7 +88,11 @@ impl Draft<'_> {
             body.check_bounds()?;
         }
         let details = ViewDetails {
-            query: query_details(expansion, &body, result.closed.is_some() && !is_on_flink),
+            query: query_details(
+                expansion,
+                (&view, &body),
+                result.closed.is_some() && !is_on_flink,
+            ),
             is_on_flink,
             stores_sources: view.stores_sources,
             is_switched: false,
@@ -129,13 +135,14 @@ impl Draft<'_> {
         } = self
             .catalog
             .expand_with(&mut query, &self.catalog.functions())?;
-        let view = View::insert(
+        let mut view = View::insert(
             name,
             into,
             (query, services),
             options,
             self.catalog.topics(),
         )?;
+        view.adopt(&self.conventions)?;
         let reads = plan::view_by(&view.query, &view.topics, &view.topic, view.rules())?
             .0
             .reads();
@@ -143,7 +150,7 @@ impl Draft<'_> {
         let (body, rows) = view.plan()?;
         body.check_bounds()?;
         let details = InsertDetails {
-            query: query_details(expansion, &body, rows.closed.is_some()),
+            query: query_details(expansion, (&view, &body), rows.closed.is_some()),
             writes: into.text.clone(),
             calls_services: !view.services.is_empty(),
         };
@@ -161,7 +168,7 @@ impl Draft<'_> {
         from: &Name,
         options: WithOptions,
     ) -> Result<(Definition, SinkJob), SqlError> {
-        let sink = SinkJob::new(name, self.rows(from)?, options, self.directory)?;
+        let sink = SinkJob::new(name, self.rows(from)?, options, (self.directory, true))?;
         check_file(name, &sink, self.catalog)?;
         check_alone(name, &sink, self.catalog)?;
         let definition = Definition {
@@ -170,6 +177,7 @@ impl Draft<'_> {
             ..self.definition(Details::Sink(SinkDetails {
                 file: sink.file(),
                 verifies_tls: true,
+                upserts_keys: true,
                 ..SinkDetails::default()
             }))
         };
@@ -195,10 +203,15 @@ impl Draft<'_> {
     }
 }
 
-fn query_details(expansion: Expansion, body: &ViewBody, is_sorted: bool) -> QueryDetails {
+fn query_details(
+    expansion: Expansion,
+    (view, body): (&View, &ViewBody),
+    is_sorted: bool,
+) -> QueryDetails {
     QueryDetails {
         expansion,
         edition: body.edition,
+        conventions: view.conventions.clone(),
         is_sorted,
         has_late_topic: !body.timing().topics.is_empty(),
         has_raw_keys: false,

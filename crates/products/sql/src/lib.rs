@@ -45,7 +45,7 @@ pub use mainstem_exec::sink::Destination;
 pub use mainstem_jobs::{TopicWatch, background};
 pub use mainstem_plugin::{BadRecord, Guarantee};
 pub use mainstem_rows::encode::{Cells, flattened};
-pub use mainstem_rows::scalar::{calendar, domain as spelled, interval};
+pub use mainstem_rows::scalar::{calendar, domain as spelled, interval, printed};
 pub use mainstem_rows::schema::Domain;
 pub use mainstem_rows::schema::{
     Column, ColumnType, Format, TimestampUnit, TopicSchema, identifier, named, quoted,

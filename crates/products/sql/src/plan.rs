@@ -57,7 +57,7 @@ use datafusion::sql::sqlparser::ast;
 
 use fragment::Growth;
 pub(crate) use lineage::trace_computed;
-use mainstem_dialect::meaning::{self, AnalysedPlan, Edition, digits, guarded};
+use mainstem_dialect::meaning::{self, AnalysedPlan, Conventions, Edition, digits, guarded};
 use mainstem_dialect::memory;
 use mainstem_dialect::now::run_now;
 use mainstem_dialect::planner::planner_with;
@@ -84,6 +84,7 @@ thread_local! {
 #[derive(Clone, Debug)]
 pub(crate) struct Rules {
     pub(crate) edition: Edition,
+    pub(crate) conventions: Conventions,
     /// The option `state.ttl`, in microseconds.
     pub(crate) ttl: Option<i64>,
     /// The functions of the query that services compute.
@@ -100,6 +101,10 @@ impl From<Edition> for Rules {
     fn from(edition: Edition) -> Self {
         Self {
             edition,
+            conventions: match edition {
+                Edition::DataFusion => Conventions::default(),
+                _ => Conventions::new(None),
+            },
             ttl: None,
             services: Vec::new(),
             is_insert: false,
@@ -136,9 +141,13 @@ pub(crate) fn view_by(
 pub(crate) fn tapped_view(
     query: &ast::Query,
     topics: &BTreeMap<String, TopicSchema>,
-    tap: Tap,
+    (tap, conventions): (Tap, Conventions),
 ) -> Result<(ViewBody, TopicSchema), SqlError> {
-    let plan = plan_now(query, topics, Edition::Complete.into(), false)?;
+    let rules = Rules {
+        conventions,
+        ..Edition::Complete.into()
+    };
+    let plan = plan_now(query, topics, rules, false)?;
     Ok(ViewBody::new(plan, topics, "", Some(tap)))
 }
 
@@ -170,6 +179,7 @@ pub(crate) async fn plan(
     declared: &BTreeMap<String, TopicSchema>,
     Rules {
         edition,
+        conventions,
         ttl,
         services,
         is_insert,
@@ -182,10 +192,9 @@ pub(crate) async fn plan(
     let topics = tables.as_ref().unwrap_or(declared);
     let context = planner_with(memory::for_view().map_err(failed)?);
     let answers = SharedCallResults::install(&context, &services);
-    let plan = optimized(&context, &clocked::mark(&context, query), topics, edition).await;
-    let names = || Vec::from_iter(topics.keys().map(String::as_str));
-    let plan = plan.map_err(|error| explain(&error, &names()))?;
-    let (doubt, types) = (plan.warnings.into_iter().next(), plan.types);
+    let (marked, rules) = (clocked::mark(&context, query), (edition, &conventions));
+    let plan = explained(&context, &marked, topics, (rules, is_insert)).await?;
+    let (doubt, types, numerics) = (plan.warnings.into_iter().next(), plan.types, plan.numerics);
     let (before, plan, is_corrected) = (plan.written, plan.plan, plan.is_corrected);
     check::check(&before, is_insert)?;
     if ttl.is_none() {
@@ -239,6 +248,7 @@ pub(crate) async fn plan(
         answers,
         pipeline: build::build(&context, walker, result, declared).await?,
         columns,
+        numerics,
         primary_key,
         missing_key,
         is_source,
@@ -258,12 +268,24 @@ fn as_tables(topics: &BTreeMap<String, TopicSchema>) -> BTreeMap<String, TopicSc
     tables
 }
 
+/// The optimized plan, or an error in the user's terms.
+async fn explained(
+    context: &SessionContext,
+    query: &ast::Query,
+    topics: &BTreeMap<String, TopicSchema>,
+    rules: ((Edition, &Conventions), bool),
+) -> Result<AnalysedPlan, SqlError> {
+    let names = || Vec::from_iter(topics.keys().map(String::as_str));
+    let plan = optimized(context, query, topics, rules).await;
+    plan.map_err(|error| explain(&error, &names()))
+}
+
 /// Plans a query and optimizes it.
 async fn optimized(
     context: &SessionContext,
     query: &ast::Query,
     topics: &BTreeMap<String, TopicSchema>,
-    edition: Edition,
+    (rules, is_insert): ((Edition, &Conventions), bool),
 ) -> datafusion::common::Result<AnalysedPlan> {
     let with_system_columns = names_system_column(query);
     let mut declared = mainstem_dialect::window::Declared::new(query, topics);
@@ -285,7 +307,7 @@ async fn optimized(
         let table = MemTable::try_new(schema, vec![vec![]])?;
         context.register_table(quoted(name), Arc::new(table))?;
     }
-    let meant = meaning::plan(&state, &query, edition).await?;
+    let meant = meaning::plan(&state, &query, rules, is_insert).await?;
     if check::check_distinct(&meant.written, topics).is_err() {
         // The rule would turn the values into groups, which never expire.
         context.remove_optimizer_rule("single_distinct_aggregation_to_group_by");
@@ -304,7 +326,7 @@ pub(crate) fn declare_domains(
 ) {
     let names = mainstem_syntax::statement::relations(query);
     let used = names.iter().filter_map(|it| topics.get_key_value(&it.text));
-    meaning::declare_domains(context, used.map(|(name, it)| (&**name, &it.columns[..])));
+    meaning::declare_tables(context, used);
 }
 
 /// The columns that a query can use. All can be null, because some joins leave rows out.

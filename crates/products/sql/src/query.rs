@@ -22,7 +22,7 @@ use datafusion::sql::sqlparser::ast;
 use futures::{StreamExt, TryStreamExt};
 use mainstem_access::Permissions;
 use mainstem_client::ClusterOptions;
-use mainstem_dialect::meaning::{declare_domains, digits};
+use mainstem_dialect::meaning::{declare_tables, digits};
 use mainstem_dialect::memory::{self, Budget};
 use mainstem_dialect::planner::{frame_in, planner_for_query, shared_state};
 use mainstem_dialect::tree::{PlanTree, Tree};
@@ -161,10 +161,9 @@ async fn plan(
     if with_system_columns {
         hide_system_columns(&mut query);
     }
-    let tables = subject.topics.iter();
-    declare_domains(
+    declare_tables(
         &context,
-        tables.map(|(name, it)| (&**name, &it.columns[..])),
+        subject.topics.iter().map(|(name, it)| (name, &**it)),
     );
     let planned = frame_in(&context, &query, zone).await?;
     let outline = Outline {

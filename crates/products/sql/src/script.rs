@@ -224,6 +224,7 @@ impl Script {
             return self.add_function(function, &parsed.text);
         }
         let draft = Draft {
+            conventions: mainstem_dialect::meaning::Conventions::new(None),
             statement: &parsed.text,
             directory: Path::new(""),
             catalog: &self.catalog,

@@ -152,7 +152,7 @@ pub struct Session {
     pub waits: bool,
     /// Whether `CREATE` waits until a worker has started the job.
     pub awaits_start: bool,
-    /// The zone of queries, `INSERT ... VALUES` and `DELETE`, as [`crate::zone_name`] accepts it. `None` is UTC.
+    /// The zone of its queries, writes and new views, as [`crate::zone_name`] accepts it. `None` is UTC.
     pub time_zone: Option<String>,
     /// Each query keeps a copy, which can outlive the session.
     pub lease: mainstem_exec::result::Lease,
@@ -382,13 +382,6 @@ impl Session {
         if parsed.modifiers.is_temporary {
             let warning = "TEMPORARY has no effect: the definition stays until you DROP it";
             self.warnings.push(warning.to_owned());
-        }
-        let stored = match &parsed.statement {
-            Statement::Replace { create, .. } => &create.statement,
-            other => other,
-        };
-        if let Statement::CreateView { .. } | Statement::Insert { .. } = stored {
-            self.warnings.extend(self.ignored_zone("a stored query"));
         }
         if !parsed.modifiers.if_not_exists {
             return Ok(None);

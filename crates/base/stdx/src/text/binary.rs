@@ -26,7 +26,7 @@ impl Binary {
             // pzstd starts with a skippable frame.
             [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50, 0x2a, 0x4d, 0x18, ..] => Self::Zstd,
             _ if at(0, b"PK\x03\x04") => match () {
-                () if has(b"xl/") => Self::Table("an Excel workbook"),
+                () if has(b"xl/") || has(b"sheet1.xml") => Self::Table("an Excel workbook"),
                 () if has(b"opendocument.spreadsheet") => Self::Table("an OpenDocument sheet"),
                 () if has(b"[Content_Types].xml") || has(b"docProps/") || has(b"_rels/") => {
                     Self::Table("an Excel workbook or another Office file")

@@ -5,12 +5,10 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE};
 use mainstem_plugin::{Config, Field, Kind, Schema, Value};
+pub use mainstem_schema::compact::POSTGRES_TYPE;
 use mainstem_stdx::text::hex;
 
 use super::envelope::{optional, required};
-
-/// The parameter of a text that stands for a value of this type. A copy in PostgreSQL gets the type back.
-pub const POSTGRES_TYPE: &str = "mainstem.postgres.type";
 
 pub fn debezium(kind: Kind, name: &str) -> Schema {
     Schema::logical(kind, &format!("io.debezium.{name}"))

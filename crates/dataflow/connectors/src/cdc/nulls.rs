@@ -4,26 +4,8 @@ use mainstem_plugin::{Config, Kind, Schema};
 
 /// The warning for the first NULL in a field, if the converter turns it into a value.
 pub fn warning(config: &Config, table: &str, field: &str, schema: &Schema) -> Option<String> {
-    let lost = protobuf_null(config, schema)
-        .map(|form| format!("in {table}.{field}, Protobuf turned NULL into {form}"));
-    let replaced = (schema.default.is_some() && !has_rule_for_nulls(config)).then(|| {
-        format!(
-            "the converter turns NULL in {table}.{field} into the column's default. To keep NULL, set \
-             value.converter.replace.null.with.default=false here and on the sinks; \
-             with a registry, value.converter.ignore.default.for.nullables=true"
-        )
-    });
-    lost.into_iter()
-        .chain(replaced)
-        .reduce(|first, second| format!("{first}\n{second}"))
-}
-
-/// Converters replace a null by the default of its field, unless one of these options says otherwise.
-fn has_rule_for_nulls(config: &Config) -> bool {
-    let options = config.with_prefix("value.converter.");
-    ["replace.null.with.default", "ignore.default.for.nullables"]
-        .iter()
-        .any(|name| options.contains_key(*name))
+    protobuf_null(config, schema)
+        .map(|form| format!("in {table}.{field}, Protobuf turned NULL into {form}"))
 }
 
 /// `None` unless the converter writes Protobuf, and can't mark a null of this type.

@@ -30,7 +30,7 @@ impl Warnings {
 /// Reads an option of the runtime, which a connector's own options don't list.
 pub fn repairs_drift(config: &Config) -> bool {
     let options = config.with_prefix("drift.repair.");
-    (options.get("enabled")).is_some_and(|it| it.eq_ignore_ascii_case("true"))
+    (options.get("enabled")).is_none_or(|it| it.eq_ignore_ascii_case("true"))
 }
 
 /// The first few names, for a message.

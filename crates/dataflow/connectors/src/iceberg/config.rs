@@ -52,7 +52,7 @@ pub(super) const OPTIONS: &[OptionDef] = &[
     OptionDef::new(
         "iceberg.tables.evolve-schema-enabled",
         Boolean,
-        "false",
+        "true",
         "Adds missing columns, and widens types. Otherwise a field without a column is left out.",
     ),
     OptionDef::optional(

@@ -15,14 +15,14 @@ use crate::fixtures::{self, claim, record, show};
 /// Options with `~` for `iceberg.table`, values with `|` for a commit, the rows of the table `n.a`, and the start of the refusals.
 #[rustfmt::skip]
 const CASES: &[(&str, &str, &str, &str)] = &[
-    ("~s=n.a", "{'x':1} null | null | {'x':2,'y':3}", "{x: 1} {x: 2}", ""),
+    ("~s=n.a ~s.evolve-schema-enabled=false", "{'x':1} null | null | {'x':2,'y':3}", "{x: 1} {x: 2}", ""),
     ("~s=n.a", "{'x':null} | {'x':1}", "{x: 1}", "0: all fields are null"),
     ("~s=n.a,n.b", "{'x':1} {'x':'one'} {'x':3}", "{x: 1} {x: 3}", "1: table n.a: field \"x\""),
     ("~s=n.a", "{'x':10115} | {'x':'01067'} {'x':'80331'}", "{x: 10115} {x: 80331}", "0: table n.a: field \"x\""),
-    ("~s=n.a ~s.evolve-schema-enabled=true", "{'x':1} | {'y':true}", "{x: , y: true} {x: 1, y: }", ""),
-    ("~s=n.a ~s.evolve-schema-enabled=true", "{'x':1} | {'a.b/c':2}", "{x: , a.b/c: 2} {x: 1, a.b/c: }", ""),
-    ("~s=n.a ~s.evolve-schema-enabled=true", "{'x':{'a':1}} | {'x.a':2} {'x':{'a':3}}", "{x: {a: 1}} {x: {a: 3}}", "0: table n.a: readers can't tell \"x.a\""),
-    ("~s=n.a ~s.evolve-schema-enabled=true", "{'x':[{'a':1}]} | {'x':[{'A':2}]}", "{x: [{a: 1}]}", "0: table n.a: readers can't tell \"x.element.A\""),
+    ("~s=n.a", "{'x':1} | {'y':true}", "{x: , y: true} {x: 1, y: }", ""),
+    ("~s=n.a", "{'x':1} | {'a.b/c':2}", "{x: , a.b/c: 2} {x: 1, a.b/c: }", ""),
+    ("~s=n.a", "{'x':{'a':1}} | {'x.a':2} {'x':{'a':3}}", "{x: {a: 1}} {x: {a: 3}}", "0: table n.a: readers can't tell \"x.a\""),
+    ("~s=n.a", "{'x':[{'a':1}]} | {'x':[{'A':2}]}", "{x: [{a: 1}]}", "0: table n.a: readers can't tell \"x.element.A\""),
     ("~s=n.a", "{'id':1} {'ID':2} {'id':3}", "{id: 1} {id: 3}", "1: table n.a: readers can't tell \"ID\""),
     ("~s=n.a", "{'x.a':1,'x':{'a':2}} {'y':3}", "{y: 3}", "0: table n.a: readers can't tell"),
     ("~s=n.a", "{'':1} {'y':3}", "{y: 3}", "0: table n.a: readers refuse"),
@@ -131,11 +131,12 @@ async fn a_missing_field_gets_the_default_of_its_column() {
 
 #[tokio::test]
 async fn a_value_without_a_column_gives_a_warning() {
+    const FIXED: &str = "~s.evolve-schema-enabled=false";
     for (options, value, field) in [
-        ("", "{'y':null,'x':{'a':1}}", None),
-        ("", "{'y':1}", Some("y")),
-        ("", "{'x':{'a':null,'b':1}}", Some("b")),
-        ("~s.evolve-schema-enabled=true", "{'y':1,'z':[]}", None),
+        (FIXED, "{'y':null,'x':{'a':1}}", None),
+        (FIXED, "{'y':1}", Some("y")),
+        (FIXED, "{'x':{'a':null,'b':1}}", Some("b")),
+        ("", "{'y':1,'z':[]}", None),
     ] {
         let dir = TempDir::new().unwrap();
         let (mut sink, _) = open(&dir, &format!("~s=n.a {options}")).await;
@@ -151,7 +152,7 @@ async fn a_value_without_a_column_gives_a_warning() {
 #[tokio::test]
 async fn rows_that_were_converted_early_are_stored_once() {
     let dir = TempDir::new().unwrap();
-    let (mut sink, _) = open(&dir, "~s=n.a ~s.evolve-schema-enabled=true").await;
+    let (mut sink, _) = open(&dir, "~s=n.a").await;
     let (many, mut refused) = ("{'x':1} ".repeat(EARLY_ROWS), String::new());
     for commit in ["{'x':0}", "*", "* {'x':'bad'} *", "* {'y':2} *"] {
         refused += &store(&mut *sink, &commit.replace('*', &many))

@@ -2,7 +2,7 @@
 
 use arrow_schema::{DataType, TimeUnit};
 use mainstem_plugin::{BadRecord, Kind, Schema, Value};
-use mainstem_sinks::{DatabaseDialect, DatabaseValue, Either};
+use mainstem_sinks::{DatabaseDialect, DatabaseValue, Either, SQLITE_EXACT_DECIMAL};
 
 use crate::cdc::forms::POSTGRES_TYPE;
 use crate::columns::{self, LogicalType, TimeWarning, Typed};
@@ -68,6 +68,10 @@ pub(super) fn column_type(dialect: DatabaseDialect, typed: Typed<'_>) -> Option<
     };
     Some(match dialect {
         DatabaseDialect::Postgres => postgres.to_owned(),
+        // A long number without a schema is usually an id, which is easier to query as text.
+        DatabaseDialect::Sqlite if postgres == "NUMERIC" && typed.schema.is_some() => {
+            SQLITE_EXACT_DECIMAL.to_owned()
+        }
         DatabaseDialect::Sqlite => "TEXT".to_owned(),
         DatabaseDialect::Mysql => match postgres {
             "NUMERIC" => MYSQL_NUMERIC,

@@ -41,6 +41,11 @@ impl Class {
             let value = options.remove(debezium);
             options.extend(value.map(|value| (confluent.to_owned(), value)));
         }
+        let upserts = config.text("insert.mode") == "upsert"
+            && config.text("primary.key.mode") == "record_key";
+        options
+            .entry("delete.enabled".to_owned())
+            .or_insert_with(|| upserts.to_string());
         let evolves = (config.text("schema.evolution") == "basic").to_string();
         let quotes = if config.boolean("quote.identifiers") {
             "always"

@@ -65,11 +65,10 @@ pub(super) const OPTIONS: &[OptionDef] = &[
         name: "primary.key.fields",
         ..config::KEY_FIELDS
     },
-    OptionDef::new(
+    OptionDef::optional(
         "delete.enabled",
         Boolean,
-        "false",
-        "A delete event or a null value deletes its row. Otherwise it is skipped. Needs `primary.key.mode=record_key`.",
+        "A delete event or a null value deletes its row. Otherwise it is skipped. Needs `primary.key.mode=record_key`, and is on by default for upserts with that.",
     ),
     OptionDef::new(
         "truncate.enabled",

@@ -153,7 +153,7 @@ pub const OPTIONS: &[OptionDef] = &[
     OptionDef::new(
         "enable.time.adjuster",
         Boolean,
-        "true",
+        "false",
         "Years below 100 become years from 1970 to 2069.",
     ),
     OptionDef::new(

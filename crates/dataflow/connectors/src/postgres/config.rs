@@ -165,7 +165,7 @@ pub const OPTIONS: &[OptionDef] = &[
     OptionDef::new(
         "include.unknown.datatypes",
         Boolean,
-        "false",
+        "true",
         "Columns of unknown types hold their text as bytes. Otherwise they are left out, with a warning.",
     ),
     OptionDef::new(

@@ -315,20 +315,10 @@ fn a_refusal_names_its_option() {
 }
 
 #[test]
-fn the_status_warns_once_if_a_null_becomes_the_default() {
+fn the_status_warns_once_if_protobuf_loses_a_null() {
     for (options, default, warnings) in [
-        ("", Some("'G'::text"), 1),
-        ("", None, 0),
-        (
-            "value.converter.replace.null.with.default=false",
-            Some("'G'::text"),
-            0,
-        ),
-        (
-            "value.converter.ignore.default.for.nullables=true",
-            Some("'G'::text"),
-            0,
-        ),
+        ("", Some("'G'::text"), 0),
+        ("value.converter=ProtobufConverter", None, 1),
     ] {
         let column = ColumnEntry {
             name: "v".to_owned(),
@@ -349,7 +339,7 @@ fn the_status_warns_once_if_a_null_becomes_the_default() {
         };
         let mut table = Table::new(&settings, relation, &[column], &[text]).unwrap();
         for _ in 0..2 {
-            table.value(&[Cell::Null, Cell::Null]).unwrap();
+            table.value(&[Cell::Text("1"), Cell::Null]).unwrap();
         }
         assert_eq!(table.warnings.len(), warnings, "{options} {default:?}");
     }

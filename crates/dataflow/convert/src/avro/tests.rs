@@ -30,8 +30,7 @@ fn run(case: &str) -> Result<String, BadRecord> {
     let (schema, value) = rest.rsplit_once('\n').unwrap();
     let options = Vec::from_iter(command.split(' ').filter_map(|word| word.split_once('=')));
     let format = Avro::new(&config(&PLUGIN, &options));
-    let keep_nulls = config(&json::PLUGIN, &[("replace.null.with.default", "false")]);
-    let mut json = (json::PLUGIN.new)(&keep_nulls, Part::Value).unwrap();
+    let mut json = (json::PLUGIN.new)(&config(&json::PLUGIN, &[]), Part::Value).unwrap();
     let mut output = Vec::new();
     let datum = if command.starts_with("read") {
         let mut payload = Vec::new();

@@ -2,7 +2,6 @@
 //!
 //! A value that doesn't fit its schema is an error. Apache's converter turns it into 0, false or null.
 
-use std::cell::Cell;
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -16,13 +15,11 @@ use crate::{decimal, number};
 type Result<T = Value> = std::result::Result<T, JsonError>;
 
 #[derive(Clone, Copy)]
-pub struct Reader<'a> {
+pub struct Reader {
     pub replaces_null: bool,
-    /// Set when a null in the text becomes the default of an optional field. A missing field doesn't count.
-    pub has_replaced_null: &'a Cell<bool>,
 }
 
-impl Reader<'_> {
+impl Reader {
     pub fn datum(self, schema: Option<Arc<Schema>>, json: &mut Scanner) -> Result<Datum> {
         let value = match &schema {
             Some(schema) => self.value(schema, json)?,
@@ -33,11 +30,7 @@ impl Reader<'_> {
 
     pub fn value(self, schema: &Schema, json: &mut Scanner) -> Result {
         if json.accept(b"null") {
-            let value = self.null(schema, json)?;
-            if schema.is_optional && !value.is_null() {
-                self.has_replaced_null.set(true);
-            }
-            return Ok(value);
+            return self.null(schema, json);
         }
         match &schema.kind {
             Kind::Boolean => json.boolean().map(Value::Boolean),
@@ -88,7 +81,7 @@ impl Reader<'_> {
         value: impl Fn(&Schema, &mut Scanner) -> Result,
     ) -> Result {
         let mut values = Vec::with_capacity(fields.len());
-        let mut is_in_order = true;
+        let mut missing = Vec::new();
         json.members(|json| {
             let read = |field: &Field, json: &mut Scanner| {
                 value(&field.schema, json).map_err(|cause| cause.within(&field.name))
@@ -104,7 +97,8 @@ impl Reader<'_> {
             if let Some(next) = next.filter(|next| next.name == name) {
                 values.push(read(next, json)?);
             } else if let Some(index) = fields.iter().position(|field| field.name == name) {
-                is_in_order = false;
+                missing.extend(values.len()..index);
+                missing.retain(|it| *it != index);
                 values.resize(values.len().max(index + 1), Value::Null);
                 values[index] = read(&fields[index], json)?;
             } else {
@@ -112,18 +106,18 @@ impl Reader<'_> {
             }
             Ok(())
         })?;
-        if !is_in_order || values.len() < fields.len() {
-            values.resize(fields.len(), Value::Null);
-            for (field, value) in fields
-                .iter()
-                .zip(&mut values)
-                .filter(|(_, value)| value.is_null())
-            {
-                expand(json, size_of::<Value>())?;
-                *value = self
-                    .null(&field.schema, json)
-                    .map_err(|cause| cause.within(&field.name))?;
-            }
+        missing.extend(values.len()..fields.len());
+        values.resize(fields.len(), Value::Null);
+        // Unlike a null, a missing field states no value, so it always gets its default.
+        let defaults = Self {
+            replaces_null: true,
+        };
+        for at in missing {
+            expand(json, size_of::<Value>())?;
+            let Field { name, schema, .. } = &fields[at];
+            values[at] = defaults
+                .null(schema, json)
+                .map_err(|cause| cause.within(name))?;
         }
         Ok(Value::Struct(values))
     }

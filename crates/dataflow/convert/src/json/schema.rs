@@ -1,7 +1,6 @@
 //! The JSON form of a schema, such as `{"type":"int32","optional":false}`.
 
 use std::borrow::Cow;
-use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -61,7 +60,6 @@ fn read_with_field_name(json: &mut Scanner) -> Result<(Arc<Schema>, Option<Strin
     if let Some(text) = default {
         let reader = Reader {
             replaces_null: true,
-            has_replaced_null: &Cell::default(),
         };
         let default = json.revisit(text, |json| reader.value(&schema, json));
         schema.default = Some(default.map_err(|_| Incomplete("default"))?);

@@ -86,7 +86,6 @@ impl JsonSchema {
     pub(super) fn read_value(&self, schema: &Schema, json: &mut Scanner) -> Result {
         let reader = Reader {
             replaces_null: self.scalars.replaces_null,
-            has_replaced_null: &self.has_replaced_null,
         };
         let read = |schema: &Schema, json: &mut Scanner| self.read_value(schema, json);
         match &schema.kind {

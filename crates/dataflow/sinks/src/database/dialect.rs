@@ -4,6 +4,7 @@ use arrow_schema::{DataType, Field};
 use mainstem_rows::schema::{ColumnType, Domain};
 
 use super::cell::is_supported;
+use super::long_decimal::{LongDecimal, SQLITE_EXACT_DECIMAL};
 use super::mysql_kind::Kind;
 use crate::limits::SQLITE_DIGITS_MAX;
 
@@ -63,7 +64,7 @@ impl DatabaseDialect {
                 return Some(match self {
                     Self::Postgres => format!("NUMERIC({precision},{scale})"),
                     Self::Sqlite if *precision <= SQLITE_DIGITS_MAX => "NUMERIC".to_owned(),
-                    Self::Sqlite => "TEXT".to_owned(),
+                    Self::Sqlite => SQLITE_EXACT_DECIMAL.to_owned(),
                     // MySQL keeps at most 30 digits after the point.
                     Self::Mysql if *scale <= 30 => format!("DECIMAL({precision},{scale})"),
                     Self::Mysql => "LONGTEXT".to_owned(),
@@ -78,8 +79,25 @@ impl DatabaseDialect {
         })
     }
 
-    /// The type for a column whose text stands for another type of SQL, if the database has that one.
+    /// The type of a new column for a column of SQL.
+    pub(super) fn field_type(self, field: &Field) -> Option<String> {
+        self.own_type(field)
+            .or_else(|| self.column_type(field.data_type()))
+    }
+
+    /// The type for a column of SQL, if the database has a closer one than that for the column's form in Arrow.
     pub(super) fn own_type(self, field: &Field) -> Option<String> {
+        if self == Self::Sqlite {
+            return match (ColumnType::of_label(field), field.data_type()) {
+                (Some(ColumnType::Domain(Domain::Numeric)), _) => {
+                    Some(SQLITE_EXACT_DECIMAL.to_owned())
+                }
+                (_, DataType::Decimal128(digits, places)) if *digits > SQLITE_DIGITS_MAX => {
+                    Some(format!("DECIMAL({digits},{places})"))
+                }
+                _ => None,
+            };
+        }
         let own = ColumnType::of_label(field).filter(|_| self == Self::Postgres)?;
         Some(match own {
             ColumnType::Domain(Domain::Char { length, .. }) => format!("CHARACTER({length})"),
@@ -110,6 +128,7 @@ impl DatabaseDialect {
     pub(super) fn loses(self, data_type: &DataType, found: &str) -> bool {
         match self {
             Self::Postgres => postgres_loses(data_type, found),
+            Self::Sqlite if LongDecimal::of(found).is_some() => false,
             Self::Sqlite => sqlite_loses(data_type, Affinity::of(found)),
             Self::Mysql => postgres_loses(data_type, &Kind::of(found).counterpart()),
         }

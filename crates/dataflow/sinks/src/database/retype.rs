@@ -3,11 +3,12 @@
 //! A SQL sink knows the earlier types of its rows, and widens only a column that still has the type that it gave them. A connector doesn't, so it
 //! needs `auto.widen`, and then widens any column.
 
-use arrow_schema::DataType;
+use arrow_schema::{DataType, Field};
 
 use super::Driver;
 use super::cell::DatabaseValue;
 use super::dialect::{DatabaseDialect, PostgresType};
+use super::long_decimal::LongDecimal;
 use super::table::{Column, Table};
 use crate::SinkError;
 use crate::limits::MYSQL_DIGITS_MAX;
@@ -15,9 +16,10 @@ use crate::limits::MYSQL_DIGITS_MAX;
 impl Table {
     /// Limits the widening to the columns that were made for these earlier types.
     pub(crate) fn widening_only(mut self, narrower: &[(String, DataType)]) -> Self {
-        let types = narrower.iter();
-        let types =
-            types.filter_map(|(name, it)| Some((name.clone(), self.dialect.column_type(it)?)));
+        let types = narrower.iter().filter_map(|(name, it)| {
+            let field = Field::new(name, it.clone(), true);
+            Some((name.clone(), self.dialect.field_type(&field)?))
+        });
         self.narrower = Some(types.collect());
         self
     }
@@ -131,7 +133,9 @@ fn common_type(dialect: DatabaseDialect, found: &str, wanted: &str) -> Option<St
     let is_wider = match (digits(&old), digits(&new)) {
         // SQLite keeps any value in any column, but rounds a long decimal in one for numbers.
         _ if dialect == DatabaseDialect::Sqlite => {
-            matches!(&*old, "numeric" | "int") && new == "text"
+            let (had, has) = (LongDecimal::of(found), LongDecimal::of(wanted));
+            let is_number = matches!(&*old, "numeric" | "int") || had.is_some();
+            is_number && (new == "text" || (has.is_some() && has != had))
         }
         (Some(old), Some(new)) if old.0 >= new.0 && old.1 >= new.1 => false,
         (Some(old), Some(new)) if old.0 > new.0 || old.1 > new.1 => {
@@ -193,6 +197,9 @@ mod tests {
             (Mysql, "tinyint(1)", "BOOLEAN", None),
             (Sqlite, "INT", "INTEGER", None),
             (Sqlite, "NUMERIC", "TEXT", Some("TEXT")),
+            (Sqlite, "NUMERIC", "DECIMAL(38,2)", Some("DECIMAL(38,2)")),
+            (Sqlite, "DECIMAL(20,2)", "DECIMAL(38,4)", None),
+            (Sqlite, "TEXT", "DECIMAL(38,2)", None),
         ] {
             let seen = common_type(dialect, found, wanted);
             assert_eq!(seen.as_deref(), common, "{found} and {wanted}");

@@ -3,6 +3,7 @@
 use super::Driver;
 use super::cell::{DatabaseValue, Double};
 use super::dialect::DatabaseDialect;
+use super::long_decimal::{LongDecimal, stored};
 use super::mysql::literal::Literals;
 use super::mysql_kind::Kind;
 use super::table::{Column, Table};
@@ -217,7 +218,8 @@ pub(super) fn literal(
     {
         return typed;
     }
-    match (dialect, cell.in_column(&column.data_type)) {
+    let long = LongDecimal::of(&column.data_type).filter(|_| dialect == DatabaseDialect::Sqlite);
+    match (dialect, &*stored(long, cell.in_column(&column.data_type))) {
         (_, DatabaseValue::Null | DatabaseValue::Unchanged) => "NULL".to_owned(),
         (DatabaseDialect::Sqlite | DatabaseDialect::Mysql, bytes @ DatabaseValue::Bytes(_)) => {
             format!("X'{}'", &bytes.to_string()[2..])

@@ -12,6 +12,7 @@ use super::Driver;
 use super::cell::{DatabaseValue, Double};
 use super::dialect::{Affinity, DatabaseDialect};
 use super::fit::Fit;
+use super::long_decimal::{LongDecimal, stored};
 use super::plan::{Row, Statement};
 use super::table::{Column, Table};
 use crate::SinkError;
@@ -103,15 +104,18 @@ impl Driver for Sqlite {
         let mut changed = 0;
         let columns = Vec::from_iter(statement.columns.iter().map(|&at| {
             let data_type = statement.table.found_type(at);
-            (at, data_type, Fit::of(DatabaseDialect::Sqlite, data_type))
+            let fit = Fit::of(DatabaseDialect::Sqlite, data_type);
+            (at, data_type, fit, LongDecimal::of(data_type))
         }));
+        let mut cells = Vec::with_capacity(columns.len());
         for row in rows {
-            let cells = columns.iter();
-            let cells = cells.map(|(at, data_type, _)| row.cells[*at].in_column(data_type));
-            for (cell, (_, data_type, fit)) in cells.clone().zip(&columns) {
-                fit.check(cell, data_type)?;
+            cells.clear();
+            for (at, data_type, fit, long) in &columns {
+                let cell = stored(*long, row.cells[*at].in_column(data_type));
+                fit.check(&cell, data_type)?;
+                cells.push(cell);
             }
-            changed += match prepared.execute(params_from_iter(cells)) {
+            changed += match prepared.execute(params_from_iter(cells.iter().map(|it| &**it))) {
                 Err(error) if is_refusal(&error) && self.connection.is_autocommit() => {
                     let table = statement.table.name.clone();
                     return Err(SinkError::RolledBack { table });
@@ -173,8 +177,9 @@ impl Driver for Sqlite {
         );
         memory.execute_batch(&format!("BEGIN; CREATE TABLE cells (cell {data_type})"))?;
         let mut insert = memory.prepare("INSERT INTO cells VALUES (?1)")?;
+        let long = LongDecimal::of(&column.data_type);
         for cell in cells {
-            insert.execute([*cell])?;
+            insert.execute([&*stored(long, cell)])?;
         }
         let rows = select(&memory, "SELECT cell FROM cells ORDER BY rowid")?;
         Ok(rows.iter().map(|row| row[0].text()).collect())

@@ -107,10 +107,7 @@ impl Table {
     ) -> Result<Self, SinkError> {
         let columns = layout.schema.fields().iter().map(|field| {
             let name = field.name().clone();
-            match dialect
-                .own_type(field)
-                .or_else(|| dialect.column_type(field.data_type()))
-            {
+            match dialect.field_type(field) {
                 None => Err(SinkError::Type {
                     column: name,
                     data_type: field.data_type().to_string(),

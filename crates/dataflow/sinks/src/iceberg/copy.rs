@@ -23,6 +23,8 @@ pub struct LakeForm {
     pub mode: LakeMode,
     /// For a new table.
     pub partition_by: Vec<PartitionField>,
+    /// True if a new table gets no identifier fields, because those can't hold the NULL group.
+    pub has_null_keys: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,6 +43,7 @@ pub(crate) struct LakeCopy {
     partition_by: Vec<PartitionField>,
     /// Sorted. Empty in a history.
     pub(crate) id_columns: Vec<String>,
+    has_null_keys: bool,
     upserts: Option<Upserts>,
     /// Rows of an earlier topic, which the next commit deletes.
     stale: Vec<RecordBatch>,
@@ -84,6 +87,7 @@ impl LakeCopy {
             schema: Schema::new(fields),
             partition_by: form.partition_by.clone(),
             id_columns,
+            has_null_keys: form.has_null_keys,
             upserts,
             stale: Vec::new(),
         }
@@ -95,15 +99,20 @@ impl LakeCopy {
         lake: &mut Lake,
         refill: Option<&TableRefill>,
     ) -> Result<(), SinkError> {
+        let identifiers = if self.has_null_keys {
+            &[][..]
+        } else {
+            &self.id_columns
+        };
         let new = NewTable {
             schema: &self.schema,
             partition_by: &self.partition_by,
-            id_columns: &self.id_columns,
+            id_columns: identifiers,
             properties: &BTreeMap::new(),
         };
         let target = match (lake.load_at(&self.table).await?, refill) {
             (Some(target), Some(refill)) if refill.replaces_all => {
-                lake.replace(target, (&self.schema, &self.id_columns), refill.rows)
+                lake.replace(target, (&self.schema, identifiers), refill.rows)
                     .await?;
                 self.load(lake).await?
             }

@@ -1,11 +1,11 @@
-//! `avg` of decimals, rounded. DataFusion's cuts the digits off, so it gets more digits here, which then decide.
+//! `avg` of decimals, rounded. DataFusion's cuts the digits off, so this divides its sum and count itself.
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::{ArrayRef, AsArray, BooleanArray};
+use datafusion::arrow::array::{ArrayRef, AsArray, BooleanArray, Decimal128Array};
 use datafusion::arrow::compute::{CastOptions, cast_with_options};
-use datafusion::arrow::datatypes::{DataType, Decimal128Type, Field, FieldRef};
-use datafusion::common::{DFSchema, Result, ScalarValue};
+use datafusion::arrow::datatypes::{DataType, Decimal128Type, Field, FieldRef, UInt64Type, i256};
+use datafusion::common::{DFSchema, Result, ScalarValue, internal_err};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, EmitTo, Expr, GroupsAccumulator, ReversedUDAF,
@@ -13,6 +13,7 @@ use datafusion::logical_expr::{
 };
 
 use super::digits::{UNITS_MIN, note_loss};
+use super::formula;
 use super::rewrite::type_of;
 
 const PRECISION: u8 = 38;
@@ -22,28 +23,40 @@ const COUNT_DIGITS: u8 = 10;
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Average {
     usual: Arc<AggregateUDF>,
+    /// True if it has the digits of [a quotient](super::quotients). Otherwise it has four more than its values.
+    is_fine: bool,
 }
 
-/// An accumulator with more digits than `result`.
+/// An accumulator with more digits than `result`. Only with `DISTINCT` does it divide.
 #[derive(Debug)]
 struct Finer<T> {
     usual: T,
     result: DataType,
+    is_distinct: bool,
+}
+
+/// The average of `count` values, with `digits` more after the point than their sum has. `None` if it is too large.
+pub fn rounded_average(sum: i128, count: i128, digits: u8) -> Option<i128> {
+    let factor = i256::from_i128(10).checked_pow(digits.into())?;
+    let (sum, count) = (
+        i256::from_i128(sum).checked_mul(factor)?,
+        i256::from_i128(count),
+    );
+    formula::quotient(sum, count).ok()?.to_i128()
 }
 
 pub fn is_rounded(function: &AggregateUDF) -> bool {
     function.inner().downcast_ref::<Average>().is_some()
 }
 
-#[allow(clippy::unnecessary_wraps, reason = "all rules have the same type")]
-pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
+pub(super) fn correct(expr: &Expr, schema: &DFSchema, is_fine: bool) -> Option<Expr> {
     let rounded = |usual: &Arc<AggregateUDF>| {
         let is_cut =
             usual.name() == "avg" && matches!(type_of(expr, schema), DataType::Decimal128(_, ..38));
         let usual = usual.clone();
-        is_cut.then(|| Arc::new(AggregateUDF::new_from_impl(Average { usual })))
+        is_cut.then(|| Arc::new(AggregateUDF::new_from_impl(Average { usual, is_fine })))
     };
-    Ok(match expr {
+    match expr {
         Expr::AggregateFunction(call) => rounded(&call.func).map(|function| {
             let mut call = call.clone();
             call.func = function;
@@ -58,7 +71,7 @@ pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
             WindowFunctionDefinition::WindowUDF(_) => None,
         },
         _ => None,
-    })
+    }
 }
 
 impl<T> Finer<T> {
@@ -72,8 +85,34 @@ impl<T> Finer<T> {
             let finer = DataType::Decimal128(PRECISION, scale + more.cast_signed());
             call.return_field = Arc::new(Field::new(call.name, finer, true));
         }
-        let usual = usual(call)?;
-        Ok(Box::new(Self { usual, result }))
+        let (is_distinct, usual) = (call.is_distinct, usual(call)?);
+        Ok(Box::new(Self {
+            usual,
+            result,
+            is_distinct,
+        }))
+    }
+
+    /// The state of DataFusion's accumulator has the counts and the sums.
+    fn divided(&self, state: &[ArrayRef]) -> Result<ArrayRef> {
+        let (&DataType::Decimal128(precision, scale), [counts, sums]) = (&self.result, state)
+        else {
+            return internal_err!("an average has a count and a sum");
+        };
+        let sums = sums.as_primitive::<Decimal128Type>();
+        let rows = sums.iter().zip(counts.as_primitive::<UInt64Type>());
+        let averages = rows.map(|(sum, count)| {
+            let average = sum.zip(count.filter(|it| *it > 0)).map(|(sum, count)| {
+                let average = rounded_average(sum, count.into(), scale.abs_diff(sums.scale()));
+                let fits = |it: &i128| it.unsigned_abs() < 10_u128.pow(precision.into());
+                average.filter(fits).ok_or_else(formula::out_of_range)
+            });
+            average.transpose()
+        });
+        let averages = averages.collect::<Result<Decimal128Array>>()?;
+        Ok(Arc::new(
+            averages.with_precision_and_scale(precision, scale)?,
+        ))
     }
 
     fn rounded(&self, finer: &ArrayRef) -> Result<ArrayRef> {
@@ -104,7 +143,13 @@ impl AggregateUDFImpl for Average {
     }
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        self.usual.return_type(types)
+        match types {
+            [DataType::Decimal128(_, scale)] if self.is_fine => Ok(super::quotients::fine(
+                *scale,
+                self.usual.return_type(types).ok(),
+            )),
+            _ => self.usual.return_type(types),
+        }
     }
 
     fn state_fields(&self, call: StateFieldsArgs) -> Result<Vec<FieldRef>> {
@@ -134,8 +179,15 @@ impl AggregateUDFImpl for Average {
 
 impl Accumulator for Finer<Box<dyn Accumulator>> {
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        let finer = self.usual.evaluate()?.to_array()?;
-        ScalarValue::try_from_array(&self.rounded(&finer)?, 0)
+        let average = if self.is_distinct {
+            let finer = self.usual.evaluate()?.to_array()?;
+            self.rounded(&finer)?
+        } else {
+            let state = self.usual.state()?;
+            let state = state.iter().map(ScalarValue::to_array);
+            self.divided(&state.collect::<Result<Vec<_>>>()?)?
+        };
+        ScalarValue::try_from_array(&average, 0)
     }
 
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
@@ -165,8 +217,8 @@ impl Accumulator for Finer<Box<dyn Accumulator>> {
 
 impl GroupsAccumulator for Finer<Box<dyn GroupsAccumulator>> {
     fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
-        let finer = self.usual.evaluate(emit_to)?;
-        self.rounded(&finer)
+        let state = self.usual.state(emit_to)?;
+        self.divided(&state)
     }
 
     fn update_batch(

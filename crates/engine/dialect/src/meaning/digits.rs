@@ -1,4 +1,4 @@
-//! Notices when a quotient or an average loses nearly all of its digits. Example: `12 / 1000000.0` is 0.0000 in its type.
+//! Notices when a quotient or an average loses nearly all of its digits. Example: `1.0 / 3e21::numeric` is 0 in its 20 places.
 //!
 //! Each query and each view computes on a thread of its own, so the thread keeps the note.
 
@@ -7,7 +7,7 @@ use std::cell::Cell;
 /// A rounded value needs this many units of its last place, so that its error is at most 0.5%.
 pub const UNITS_MIN: i128 = 100;
 
-const WARNING: &str = "a quotient or an average was rounded to 0, or to fewer than three significant digits; choose its digits: round(a / b, 12), or avg(CAST(a AS DECIMAL(28,10)))";
+const WARNING: &str = "a quotient or an average was rounded to 0, or to fewer than three significant digits; multiply before you divide, or compute with DOUBLE";
 
 thread_local! {
     static ARE_LOST: Cell<bool> = const { Cell::new(false) };

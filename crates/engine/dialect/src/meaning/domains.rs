@@ -250,6 +250,12 @@ impl Typer<'_> {
 
     fn keyed(&self, value: &mut Expr, purpose: Purpose, schema: &DFSchema) -> Result<()> {
         let known = &self.expression(value, schema)?;
+        if let (Some(ColumnType::Array(element)), Purpose::Sort) = (&known.column_type, purpose)
+            && let Some(key) = element.domain().and_then(|it| keys::Key::of(it, purpose))
+        {
+            let texts = DataType::new_list(DataType::Utf8, true);
+            *value = texts::TextMap::Key(key).call(std::mem::take(value), texts);
+        }
         keys::apply(value, known.domain(), purpose).map(drop)
     }
 
@@ -308,14 +314,22 @@ impl Typer<'_> {
         types: &ResultTypes,
         wanted: &DataType,
     ) -> Result<LogicalPlan> {
-        if !self.marks_local_times {
-            return Ok(plan);
+        match self.marks_local_times {
+            true => with_local_times_as(plan, types, wanted),
+            false => Ok(plan),
         }
-        with_columns(plan, |at, column| {
-            let is_local = types[at] == Some(Domain::LocalTimestamp.into());
-            is_local.then(|| Retyped.call(vec![column], wanted.clone()))
-        })
     }
+}
+
+pub(super) fn with_local_times_as(
+    plan: LogicalPlan,
+    types: &ResultTypes,
+    wanted: &DataType,
+) -> Result<LogicalPlan> {
+    with_columns(plan, |at, column| {
+        let is_local = types[at] == Some(Domain::LocalTimestamp.into());
+        is_local.then(|| Retyped.call(vec![column], wanted.clone()))
+    })
 }
 
 /// The types of a union's columns.

@@ -21,8 +21,8 @@ use super::refusal;
 use super::rewrite::{Effect, type_of};
 
 /// The digits after the point inside a formula. With 256 bits, that leaves 36 before it for a product.
-const DIGITS: i8 = 20;
-const PRECISION: u8 = 38;
+pub(super) const DIGITS: i8 = 20;
+pub(super) const PRECISION: u8 = 38;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Formula {
@@ -78,6 +78,11 @@ impl Draft {
     }
 }
 
+/// An operation that the arithmetic around it may extend.
+pub(super) fn open(left: &Expr, op: Operator, right: &Expr, result: DataType) -> Expr {
+    Draft::of(left).with(op, right).end(End::Open, result)
+}
+
 pub(super) fn is_open(expr: &Expr) -> bool {
     Formula::of(expr).is_some_and(|(formula, _)| formula.end == End::Open)
 }
@@ -131,7 +136,7 @@ fn operation(
     match op {
         Plus | Minus | Multiply | Divide => {
             let result = Some(result()).filter(DataType::is_decimal)?;
-            Some(Draft::of(left).with(*op, right).end(End::Open, result))
+            Some(open(left, *op, right, result))
         }
         // A join needs both sides of its "=".
         Eq if left.any_column_refs() && right.any_column_refs() => None,
@@ -230,7 +235,7 @@ fn is_round_with_digits(expr: &Expr) -> bool {
     matches!(expr, Expr::ScalarFunction(call) if call.name() == "round" && call.args.len() == 2)
 }
 
-fn out_of_range() -> DataFusionError {
+pub(super) fn out_of_range() -> DataFusionError {
     exec_datafusion_err!("a number has too many digits for its type")
 }
 
@@ -264,7 +269,7 @@ fn divide(dividend: i256, divisor: i256, rounding: Rounding) -> Result<i256> {
 }
 
 /// A quotient inside a formula. Even its digits can be too few.
-fn quotient(dividend: i256, divisor: i256) -> Result<i256> {
+pub(super) fn quotient(dividend: i256, divisor: i256) -> Result<i256> {
     let quotient = divide(dividend, divisor, Rounding::Nearest)?;
     if quotient.wrapping_abs() < i256::from_i128(UNITS_MIN) && times(quotient, divisor)? != dividend
     {

@@ -1,21 +1,49 @@
-//! Warns of values that DataFusion converts to an unrelated type: a number to a date, or an array to a text.
+//! Finds values that DataFusion converts to an unrelated type: a number to a date, or an array to a text.
 //!
-//! They aren't refused, because stored views and programs may rely on them, as in `coalesce(seen_at, 0)`.
+//! They are refused, except in the stored jobs of release 0.5.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, NullEquality};
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator};
 use mainstem_rows::shape::element_type;
+use mainstem_syntax::error::SqlError;
 
 use super::coercion::chooses;
 use super::quoted::text_of;
 use super::rewrite::type_of;
 use crate::nested::array_elements;
 
-const NUMBER_AND_TIME: &str = "a number and a date or time are in the same column, so the number counts from 1970; cast both to the same type";
-const ARRAY_AND_TEXT: &str = "|| with a text turns the array into a text; to add elements, use array_append or a cast such as '{3}'::bigint[]";
+#[derive(Clone, Copy)]
+pub(super) enum Mixture {
+    NumberAndTime,
+    ArrayAndText,
+}
 
-pub(super) fn in_node(node: &LogicalPlan) -> Option<&'static str> {
+impl Mixture {
+    pub(super) fn warning(self) -> &'static str {
+        match self {
+            Self::NumberAndTime => {
+                "a number and a date or time are in the same column, so the number counts from 1970; cast both to the same type"
+            }
+            Self::ArrayAndText => {
+                "|| with a text turns the array into a text; to add elements, use array_append or a cast such as '{3}'::bigint[]"
+            }
+        }
+    }
+
+    pub(super) fn refusal(self) -> SqlError {
+        match self {
+            Self::NumberAndTime => {
+                SqlError::new("a number and a date or time can't be in the same column")
+                    .hint("cast both to the same type")
+            }
+            Self::ArrayAndText => SqlError::new("|| can't add a text to an array")
+                .hint("use array_append, or a cast such as '{3}'::bigint[]"),
+        }
+    }
+}
+
+pub(super) fn in_node(node: &LogicalPlan) -> Option<Mixture> {
     match node {
         LogicalPlan::Union(union) => (0..union.schema.fields().len()).find_map(|at| {
             let parts = union.inputs.iter();
@@ -32,7 +60,7 @@ pub(super) fn in_node(node: &LogicalPlan) -> Option<&'static str> {
     }
 }
 
-pub(super) fn in_expression(expr: &Expr, schema: &DFSchema) -> Option<&'static str> {
+pub(super) fn in_expression(expr: &Expr, schema: &DFSchema) -> Option<Mixture> {
     match expr {
         Expr::Case(case) => {
             let results = case.when_then_expr.iter().map(|(_, result)| result);
@@ -45,7 +73,9 @@ pub(super) fn in_expression(expr: &Expr, schema: &DFSchema) -> Option<&'static s
             left,
             op: Operator::StringConcat,
             right,
-        }) if extends(left, right, schema) || extends(right, left, schema) => Some(ARRAY_AND_TEXT),
+        }) if extends(left, right, schema) || extends(right, left, schema) => {
+            Some(Mixture::ArrayAndText)
+        }
         _ => None,
     }
 }
@@ -58,9 +88,9 @@ fn extends(array: &Expr, text: &Expr, schema: &DFSchema) -> bool {
     })
 }
 
-fn in_column(types: impl IntoIterator<Item = DataType>) -> Option<&'static str> {
+fn in_column(types: impl IntoIterator<Item = DataType>) -> Option<Mixture> {
     let types = Vec::from_iter(types);
     let is_mixed =
         types.iter().any(DataType::is_numeric) && types.iter().any(DataType::is_temporal);
-    is_mixed.then_some(NUMBER_AND_TIME)
+    is_mixed.then_some(Mixture::NumberAndTime)
 }

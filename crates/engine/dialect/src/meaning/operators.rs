@@ -95,6 +95,10 @@ fn planned(left: &Expr, op: Operator, right: &Expr, schema: &DFSchema) -> Option
         return None;
     }
     let (left, right) = match (text_of(left), text_of(right)) {
+        // The product of two quotients has more digits than any type.
+        (None, None) if types.iter().all(DataType::is_decimal) => {
+            return super::quotients::operation(left, op, right, schema);
+        }
         (None, None) => return scaled(left, op, right, schema),
         (Some(_), None) => (typed(left, op, &types[1])?, right.clone()),
         (None, Some(_)) => (left.clone(), typed(right, op, &types[0])?),

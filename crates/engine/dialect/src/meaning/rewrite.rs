@@ -12,9 +12,10 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 
+use super::mixtures::Mixture;
 use super::{
-    average, coercion, conditions, doubles, formula, intervals, mixtures, quoted, regexes,
-    relations, subqueries, text, times, widths, windows,
+    average, coercion, conditions, doubles, formula, intervals, mixtures, printing, quoted,
+    quotients, regexes, relations, subqueries, text, times, windows,
 };
 use crate::tree::{PlanTree, Tree};
 
@@ -22,13 +23,12 @@ use crate::tree::{PlanTree, Tree};
 type Rule = fn(&Expr, &DFSchema) -> Result<Option<Expr>>;
 
 /// Each rule gets the result of the one before.
-const RULES: [(Rule, Effect); 13] = [
+const RULES: [(Rule, Effect); 12] = [
     (super::runnable::correct, Effect::Allows),
     (crate::nested::correct_cast, Effect::Corrects),
     (quoted::correct, Effect::Allows),
     (formula::correct, Effect::Corrects),
     (doubles::correct, Effect::Corrects),
-    (average::correct, Effect::Corrects),
     (intervals::correct, Effect::Corrects),
     (times::correct, Effect::Corrects),
     (text::correct, Effect::Corrects),
@@ -57,6 +57,10 @@ impl Effect {
 }
 
 #[derive(Default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each of them is independent of the others"
+)]
 struct Rewriter {
     /// See [`super::AnalysedPlan::is_corrected`].
     is_corrected: bool,
@@ -65,19 +69,30 @@ struct Rewriter {
     /// The DOUBLE columns that aggregates have computed so far.
     aggregated: BTreeSet<Column>,
     warnings: BTreeSet<&'static str>,
+    /// See [`super::Conventions::is_exact`].
+    is_exact: bool,
+    prints_time: bool,
 }
 
-/// Also returns [`super::AnalysedPlan::is_corrected`].
+pub(super) struct Rewritten {
+    pub(super) plan: LogicalPlan,
+    /// See [`super::AnalysedPlan::is_corrected`].
+    pub(super) is_corrected: bool,
+    /// True if it turns a timestamp into text.
+    pub(super) prints_time: bool,
+}
+
 pub(super) fn correct(
-    plan: LogicalPlan,
+    plan: Transformed<LogicalPlan>,
+    is_exact: bool,
     warnings: &mut Vec<String>,
-) -> Result<(LogicalPlan, bool)> {
-    plan.walk_with_subqueries(|node| {
+) -> Result<Rewritten> {
+    plan.data.walk_with_subqueries(|node| {
         relations::check_recursion(node).map(|()| TreeNodeRecursion::Continue)
     })?;
-    let plan = widths::correct(plan)?;
     let mut rewriter = Rewriter {
         is_corrected: plan.transformed,
+        is_exact,
         ..Rewriter::default()
     };
     let mut plan = plan
@@ -95,7 +110,11 @@ pub(super) fn correct(
         })?;
     }
     warnings.extend(rewriter.warnings.into_iter().map(str::to_owned));
-    Ok((doubles::plain_result(plan.data)?, rewriter.is_corrected))
+    Ok(Rewritten {
+        plan: doubles::plain_result(plan.data)?,
+        is_corrected: rewriter.is_corrected,
+        prints_time: rewriter.prints_time,
+    })
 }
 
 /// `Null` for an invalid expression, which DataFusion reports later.
@@ -129,9 +148,17 @@ pub(super) fn rewrite_all(
 }
 
 impl Rewriter {
+    fn note(&mut self, mixture: Option<Mixture>) -> Result<()> {
+        match mixture {
+            Some(mixture) if self.is_exact => return Err(super::refusal(mixture.refusal())),
+            found => self.warnings.extend(found.map(Mixture::warning)),
+        }
+        Ok(())
+    }
+
     fn node(&mut self, mut node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         node = rewrite_all(node, &mut |expr, schema| self.expression(expr, schema))?;
-        self.warnings.extend(mixtures::in_node(&node));
+        self.note(mixtures::in_node(&node))?;
         // A rule sees only the top of what the one before returns, and the last one can put a join below a projection.
         for rule in [
             subqueries::correct,
@@ -149,11 +176,22 @@ impl Rewriter {
     }
 
     fn expression(&mut self, mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
-        self.warnings.extend(mixtures::in_expression(&expr, schema));
+        self.note(mixtures::in_expression(&expr, schema))?;
         let mut is_changed = doubles::flatten(&mut expr);
         if let Some((converted, effect)) = coercion::convert(&expr, schema)? {
             (expr, is_changed) = (converted, true);
             self.is_corrected |= effect == Effect::Corrects;
+        }
+        if self.is_exact {
+            let (is_printed, has_time) = printing::correct(&mut expr, schema);
+            is_changed |= is_printed;
+            self.prints_time |= has_time;
+            if let Some(corrected) = quotients::correct(&expr, schema) {
+                (expr, is_changed, self.is_corrected) = (corrected, true, true);
+            }
+        }
+        if let Some(rounded) = average::correct(&expr, schema, self.is_exact) {
+            (expr, is_changed, self.is_corrected) = (rounded, true, true);
         }
         for (rule, effect) in RULES {
             if let Some(corrected) = rule(&expr, schema)? {

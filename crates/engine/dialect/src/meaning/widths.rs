@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use datafusion::arrow::datatypes::DataType;
+use datafusion::arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -23,13 +23,20 @@ enum Width {
     Numeric,
 }
 
-/// The widths of computed columns. A later column replaces an earlier one with the same name.
-#[derive(Default)]
-struct Widths(BTreeMap<Column, Width>);
+/// For each table, its columns that are [`TopicSchema::numerics`](mainstem_rows::schema::TopicSchema::numerics).
+#[derive(Debug, Default)]
+pub(super) struct Numerics(pub(super) BTreeMap<String, Vec<String>>);
 
-pub(super) fn correct(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
-    let (mut widths, mut is_changed) = (Widths::default(), false);
-    plan.rewrite_up_with_subqueries(|node| {
+/// The widths of computed columns. A later column replaces an earlier one with the same name.
+struct Widths<'a>(BTreeMap<Column, Width>, &'a Numerics);
+
+/// Also returns the whole numbers of the result that are `numeric`.
+pub(super) fn correct(
+    plan: LogicalPlan,
+    declared: &Numerics,
+) -> Result<(Transformed<LogicalPlan>, Vec<String>)> {
+    let (mut widths, mut is_changed) = (Widths(BTreeMap::new(), declared), false);
+    let plan = plan.rewrite_up_with_subqueries(|node| {
         let (names, schema) = (NamePreserver::new(&node), merge_schema(&node.inputs()));
         let node = node.rewrite_expressions(|expr| {
             let name = names.save(&expr);
@@ -46,10 +53,16 @@ pub(super) fn correct(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         };
         widths.note(&node.data, &schema);
         Ok(node)
-    })
+    })?;
+    let numerics = plan.data.schema().iter().filter(|column| {
+        let own = column.1.data_type();
+        own.is_integer() && widths.of_column(&(*column).into(), own) == Width::Numeric
+    });
+    let numerics = numerics.map(|it| it.1.name().clone()).collect();
+    Ok((plan, numerics))
 }
 
-impl Widths {
+impl Widths<'_> {
     fn divide(&self, expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
         let Expr::BinaryExpr(BinaryExpr {
             left,
@@ -82,9 +95,14 @@ impl Widths {
             LogicalPlan::Aggregate(aggregate) => of(&aggregate.aggr_expr),
             LogicalPlan::Window(window) => of(&window.window_expr),
             LogicalPlan::SubqueryAlias(alias) => passed(&alias.input),
-            LogicalPlan::TableScan(_) => {
-                let fields = node.schema().fields().iter();
-                fields.map(|field| of_type(field.data_type())).collect()
+            LogicalPlan::TableScan(scan) => {
+                let numerics = self.1.0.get(scan.table_name.table());
+                let width =
+                    |field: &FieldRef| match numerics.is_some_and(|it| it.contains(field.name())) {
+                        true => Width::Numeric,
+                        false => of_type(field.data_type()),
+                    };
+                node.schema().fields().iter().map(width).collect()
             }
             _ => return,
         };

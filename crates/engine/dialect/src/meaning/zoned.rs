@@ -1,4 +1,4 @@
-//! Computes a query in the time zone of its session, as PostgreSQL does for `timestamptz`. In UTC, none of this runs.
+//! Computes a query in the time zone of its session, as PostgreSQL does for `timestamptz`. In UTC, this runs only for a query that prints a time.
 //!
 //! A column is an instant. A local time, such as `TIMESTAMP '...'`, gets a type of its own while the query is planned: see [`LOCAL_MARK`].
 //! This pass converts between the two wherever PostgreSQL does, and leaves only instants in the result. It runs before the other corrections,
@@ -20,12 +20,15 @@ use datafusion::logical_expr::{
     cast, try_cast,
 };
 use datafusion::sql::sqlparser::ast::{self, ArrayElemTypeDef, TimezoneInfo};
+use mainstem_rows::schema::Domain;
 use mainstem_rows::shape::element_type;
 use mainstem_syntax::walk;
 
+use super::ResultTypes;
 use super::coercion::{is_result, role_of};
 use super::intervals::{self, is_duration, is_interval};
 use super::kernel::Kernel;
+use super::printing::Printed;
 use super::rewrite::{rewrite_all, type_of};
 use super::series::Series;
 use super::shifts::{Shift, Step};
@@ -35,6 +38,8 @@ use crate::zone::Conversion;
 
 /// The zone in the type of a local time. It changes no value, and DataFusion passes it through functions, aggregates and subqueries.
 pub(super) const LOCAL_MARK: &str = "+0000";
+
+pub(super) const UTC: &str = "UTC";
 
 /// What a value or the elements of an array are. Where values meet, the last of these wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -88,10 +93,25 @@ fn swap(written: &mut ast::DataType) {
     }
 }
 
-/// Also returns a warning for each function that ignores the zone.
-pub(super) fn correct(plan: LogicalPlan, zone: Tz) -> Result<(LogicalPlan, Vec<String>)> {
+/// Also returns a warning for each function that ignores the zone. With `types`, the local times of the result stay local, and get that type.
+pub(super) fn correct(
+    plan: LogicalPlan,
+    zone: Tz,
+    types: Option<&mut ResultTypes>,
+) -> Result<(LogicalPlan, Vec<String>)> {
     let mut zoned = Zoned::new(zone);
-    let plan = plan.rewrite_up_with_subqueries(|node| zoned.node(node).map(Transformed::yes))?;
+    let mut plan =
+        plan.rewrite_up_with_subqueries(|node| zoned.node(node).map(Transformed::yes))?;
+    if let Some(types) = types {
+        for (field, own) in plan.data.schema().fields().iter().zip(&mut *types) {
+            if Kind::of_type(field.data_type()) == Kind::Local && !field.data_type().is_nested() {
+                *own = Some(Domain::LocalTimestamp.into());
+            }
+        }
+        plan.data = super::domains::with_local_times_as(plan.data, types, &TIMESTAMP)?;
+    }
+    // In UTC, no function can ignore the zone.
+    zoned.warnings.retain(|_| zoned.zone != UTC);
     let wanted = kinds(&plan.data).map(|it| if it == Kind::Local { Kind::Instant } else { it });
     let plan = zoned.with_kinds(&plan.data, &Vec::from_iter(wanted))?;
     Ok((plan, zoned.warnings.into_iter().collect()))
@@ -312,7 +332,9 @@ impl Zoned {
         let is_elapsed =
             intervals::constant(length).is_some_and(|it| it.months == 0 && it.days == 0);
         match (type_of(start, schema), type_of(length, schema)) {
-            (DataType::Timestamp(_, None), DataType::Interval(_)) if !is_elapsed => {
+            (DataType::Timestamp(_, None), DataType::Interval(_))
+                if !is_elapsed && self.zone != UTC =>
+            {
                 let step = Step::Add(if op == Operator::Plus { 1 } else { -1 });
                 Some(
                     self.shift(step)
@@ -388,7 +410,8 @@ impl Zoned {
             DataType::Timestamp(_, None) => {
                 (self.shift(Step::Print)).call(vec![value.clone()], DataType::Utf8)
             }
-            _ => self.clock(value, schema),
+            DataType::Timestamp(..) => Printed::Clock.call(vec![value.clone()], DataType::Utf8),
+            _ => value.clone(),
         }
     }
 }

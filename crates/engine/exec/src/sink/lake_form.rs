@@ -1,16 +1,26 @@
 //! The options that say how a sink arranges its rows in an Iceberg table, in either kind of catalog.
 
-use mainstem_rows::schema::TopicSchema;
+use mainstem_rows::schema::{ColumnType, TopicSchema};
 use mainstem_sinks::limits::UPSERT_KEYS_MAX;
 use mainstem_sinks::{LakeForm, LakeMode, PartitionField};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::WithOptions;
 
-pub(super) fn take(options: &mut WithOptions, from: &TopicSchema) -> Result<LakeForm, SqlError> {
+/// Without `upserts_keys`, as in a sink of release 0.5, rows with a key are appended by default.
+pub(super) fn take(
+    options: &mut WithOptions,
+    from: &TopicSchema,
+    upserts_keys: bool,
+) -> Result<LakeForm, SqlError> {
     let mut form = LakeForm::default();
     let upserts = options.choose("mode", &[("append", false), ("upsert", true)])?;
-    // Appended, a corrected window would count twice.
-    if upserts.unwrap_or(from.has_corrections) {
+    // Appended, a changed row would count twice. Iceberg can't identify a row by a floating-point number.
+    let mut key = from
+        .primary_key
+        .iter()
+        .map(|at| from.columns[*at].column_type.base());
+    let has_key = from.is_table() && key.all(|it| it != ColumnType::Double);
+    if upserts.unwrap_or(from.has_corrections || (upserts_keys && has_key)) {
         let key = from
             .closed
             .as_ref()
@@ -22,6 +32,7 @@ pub(super) fn take(options: &mut WithOptions, from: &TopicSchema) -> Result<Lake
         }
         let keys_max = options.number("keys.max")?.unwrap_or(UPSERT_KEYS_MAX);
         form.mode = LakeMode::Upsert { keys_max };
+        form.has_null_keys = upserts_keys && key.iter().any(|at| from.columns[*at].nullable);
     }
     if let Some((text, place)) = options.take("partition.by") {
         let invalid =

@@ -75,9 +75,12 @@ impl Connector {
         self,
         options: &mut WithOptions,
         from: &TopicSchema,
+        upserts_keys: bool,
     ) -> Result<LakeForm, SqlError> {
         match self {
-            Self::Iceberg | Self::Other(System::Rest) => lake_form::take(options, from),
+            Self::Iceberg | Self::Other(System::Rest) => {
+                lake_form::take(options, from, upserts_keys)
+            }
             _ => Ok(LakeForm::default()),
         }
     }
@@ -108,15 +111,15 @@ fn lake_table(directory: &Path, warehouse: &str, table: &str) -> Result<IcebergO
 }
 
 impl SinkJob {
-    /// Reads the options. Paths are relative to `directory`.
+    /// Reads the options. Paths are relative to `directory`. With `upserts_keys`, a lake has one row for each key by default.
     pub fn new(
         name: &Name,
         from: TopicSchema,
         mut options: WithOptions,
-        directory: &Path,
+        (directory, upserts_keys): (&Path, bool),
     ) -> Result<Self, SqlError> {
         let connector = Connector::take(&mut options)?;
-        let lake_form = connector.lake_form(&mut options, &from)?;
+        let lake_form = connector.lake_form(&mut options, &from, upserts_keys)?;
         let is_history = connector.is_history() && lake_form.mode == LakeMode::Append;
         let from = keyed(from, is_history);
         let has_table = !matches!(connector, Connector::Other(System::File));

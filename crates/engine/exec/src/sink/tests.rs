@@ -36,6 +36,7 @@ pub(super) fn rows(column: &str, primary_key: &[usize]) -> TopicSchema {
         computed: BTreeMap::new(),
         closed: None,
         has_corrections: false,
+        numerics: Vec::new(),
         follows: None,
         has_hidden_key: false,
         watermark: None,
@@ -48,7 +49,7 @@ fn sink_of(from: TopicSchema, options: &str) -> Result<SinkJob, SqlError> {
     let Statement::CreateSink { name, options, .. } = parsed.remove(0).statement else {
         panic!("not a sink");
     };
-    SinkJob::new(&name, from, options, "/srv".as_ref())
+    SinkJob::new(&name, from, options, ("/srv".as_ref(), true))
 }
 
 pub(super) fn sink(options: &str) -> SinkJob {
@@ -105,7 +106,7 @@ fn what_would_lose_a_change_is_refused() {
         (REST, "partition.by = 'week(id)'", "expected columns"),
         (LAKE, "partition.by = 'missing'", "missing"),
         (LAKE, "partition.by = 'day(id)'", "can't create the table"),
-        (LAKE, "keys.max = 9", "unknown option"),
+        (LAKE, "mode = 'append', keys.max = 9", "unknown option"),
         (FILE, "mode = 'upsert'", "unknown option"),
         (REST, "table = 'a.b,a.c'", "table: name one table"),
         (REDIS, "redis.host = 'cache'", "has another name in SQL"),

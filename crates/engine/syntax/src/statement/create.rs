@@ -13,6 +13,7 @@ use super::columns::with_names;
 use super::computed::{self, AddColumns, Computed};
 use super::connector::{self, Connector};
 use super::input::Input;
+use super::keys::check_key;
 use super::options::{WithOptions, option_value};
 use super::type_names::column_type;
 use super::{FunctionDefinition, Name, Parsed, ReplaceConsent, Statement, WatermarkClause};
@@ -182,17 +183,9 @@ fn declaration(
         topic,
         format,
         time_unit,
-        columns,
-        primary_key: Vec::new(),
         null,
         spellings,
-        fallbacks: BTreeMap::new(),
-        computed: BTreeMap::new(),
-        watermark: None,
-        closed: None,
-        has_corrections: false,
-        follows: None,
-        has_hidden_key: false,
+        ..TopicSchema::of_json(columns)
     };
     add(&mut schema, computed)?;
     if schema.columns.is_empty() && format.schema_type().is_some() {
@@ -208,6 +201,7 @@ fn declaration(
     if !has_list {
         return without_columns(name, schema, is_table);
     }
+    check_key(&schema, &key)?;
     if is_table && key.is_empty() {
         let hint = "for example: CREATE TABLE t (id BIGINT PRIMARY KEY, ...); a topic without a key is a SOURCE";
         return Err(SqlError::new("a TABLE needs a PRIMARY KEY")

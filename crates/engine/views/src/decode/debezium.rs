@@ -1,9 +1,10 @@
 //! Debezium's change events: a row before and after a change.
 //!
-//! With schemas, the event is the `payload` of an envelope.
+//! With schemas, the event is the `payload` of an envelope, or [names its types](compact).
 
 use std::borrow::Cow;
 
+use mainstem_schema::compact;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -81,7 +82,7 @@ pub(super) fn committed_at(event: &[u8]) -> Option<i64> {
 }
 
 /// Finds the row in an event. Also returns the event's schema, if it has one.
-pub(super) fn change(value: &[u8]) -> Result<(Change<'_>, Option<&str>), DecodeErrorCause> {
+pub(super) fn change(value: &[u8]) -> Result<(Change<'_>, Option<Cow<'_, str>>), DecodeErrorCause> {
     let event: Event<'_> = serde_json::from_slice(value).map_err(|_| DecodeErrorCause::NotJson)?;
     let mut is_truncate = event.op.as_deref() == Some("t");
     let change = match (&event.op, event.payload) {
@@ -103,7 +104,10 @@ pub(super) fn change(value: &[u8]) -> Result<(Change<'_>, Option<&str>), DecodeE
         } else {
             DecodeErrorCause::NotChange
         })?,
-        event.schema.map(RawValue::get),
+        event
+            .schema
+            .map(|it| it.get().into())
+            .or_else(|| compact::schema(value).map(Cow::Owned)),
     ))
 }
 

@@ -1,6 +1,7 @@
 //! What Connect's JSON converter writes by default, for keys and values: `{"schema": ..., "payload": ...}`.
 
 use mainstem_rows::schema::TopicSchema;
+use mainstem_schema::compact;
 
 use super::DecodeErrorCause;
 use super::json::Fields;
@@ -60,6 +61,13 @@ impl InlineSchemas {
             let rest = inside.strip_prefix(schema.as_bytes())?;
             Some((rest.strip_prefix(br#","payload":"#)?, mapping))
         })
+    }
+
+    /// The mapping of a compact event whose schema is known.
+    pub(super) fn of_compact(&self, event: &[u8]) -> Option<&Mapping> {
+        let start = compact::start(event)?;
+        let known = self.0.iter().find(|it| it.0.as_bytes().starts_with(start));
+        known.map(|it| &it.1)
     }
 
     pub(super) fn mapping(

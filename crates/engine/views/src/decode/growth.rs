@@ -1,5 +1,6 @@
 //! Notices a record that needs wider columns than those that were guessed. The job stops before it, so that it doesn't become a dead letter.
 
+use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
 use datafusion::arrow::error::ArrowError;
@@ -23,10 +24,13 @@ pub type SchemaWidening = Arc<OnceLock<(TopicSchema, TopicSchema)>>;
 pub fn guessed_row<'a>(
     format: Format,
     record: &BorrowedRecord<'a>,
-) -> Option<(&'a [u8], Option<&'a str>)> {
+) -> Option<(&'a [u8], Option<Cow<'a, str>>)> {
     let value = record.value?;
     match format {
-        Format::Json => Some(envelope::open(value)),
+        Format::Json => {
+            let (row, schema) = envelope::open(value);
+            Some((row, schema.map(Cow::from)))
+        }
         Format::Debezium => match debezium::change(value).ok()? {
             (
                 Change::Row(row) | Change::Update { after: row, .. } | Change::Flattened(row),
@@ -45,7 +49,7 @@ pub fn widen(rows: &mut TopicSchema, record: &BorrowedRecord<'_>) -> bool {
         Some((row, None)) => return grow(rows, row),
         None => return false,
     };
-    let schema = serde_json::from_str(schema).unwrap_or_default();
+    let schema = serde_json::from_str(&schema).unwrap_or_default();
     let mut has_grown = false;
     for field in connect_fields(&schema, rows.format.is_debezium()) {
         let name = field["field"].as_str().unwrap_or_default();
@@ -66,7 +70,11 @@ pub fn widen(rows: &mut TopicSchema, record: &BorrowedRecord<'_>) -> bool {
 /// The digits of such a field. Its schema has no precision, so its value decides.
 pub(super) fn variable_decimal(row: &[u8], name: &str) -> Option<String> {
     let fields = Fields::parse(row).ok()?;
-    let object = Scalar::Nested(fields.get(name)?);
+    let object = match fields.get(name)? {
+        "null" => return None,
+        object if object.starts_with('{') => Scalar::Nested(object),
+        number => return Some(number.to_owned()),
+    };
     match LogicalType::VariableDecimal.convert(
         object,
         &ColumnType::Text,

@@ -70,14 +70,14 @@ pub fn is_change_event(value: &[u8]) -> bool {
 
 /// If rows have schemas, the last one decides the types.
 fn with_schemas<'a>(
-    rows: impl Iterator<Item = (&'a [u8], Option<&'a str>)>,
+    rows: impl Iterator<Item = (&'a [u8], Option<impl AsRef<str>>)>,
     is_debezium: bool,
     survey: TypeInference,
 ) -> Vec<InferredColumn> {
     let (rows, schemas): (Vec<_>, Vec<_>) = rows.unzip();
     let schema = schemas.into_iter().flatten().next_back();
     let schema: Value = schema
-        .and_then(|text| serde_json::from_str(text).ok())
+        .and_then(|text| serde_json::from_str(text.as_ref()).ok())
         .unwrap_or_default();
     let mut fields = guess_fields(&rows, survey);
     for InferredColumn {

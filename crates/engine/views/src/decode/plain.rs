@@ -178,12 +178,12 @@ impl RowDecoder {
             true => debezium::change(bytes)?,
             false if self.opens_envelopes => {
                 let (row, inline) = envelope::open(bytes);
-                (Change::Row(row), inline)
+                (Change::Row(row), inline.map(Into::into))
             }
             false => (Change::Row(bytes), None),
         };
         match inline {
-            Some(schema) => Ok((change, self.inline.mapping(&self.schema, schema)?)),
+            Some(schema) => Ok((change, self.inline.mapping(&self.schema, &schema)?)),
             None => Ok((change, mapping)),
         }
     }

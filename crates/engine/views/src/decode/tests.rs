@@ -28,6 +28,7 @@ fn schema(format: Format, columns: &[(&str, ColumnType, bool)]) -> TopicSchema {
         watermark: None,
         closed: None,
         has_corrections: false,
+        numerics: Vec::new(),
         follows: None,
         has_hidden_key: false,
         time_unit: TimestampUnit::Milliseconds,

@@ -37,6 +37,7 @@ fn table() -> LatestRows {
         watermark: None,
         closed: None,
         has_corrections: false,
+        numerics: Vec::new(),
         follows: None,
         has_hidden_key: false,
         time_unit: TimestampUnit::Milliseconds,

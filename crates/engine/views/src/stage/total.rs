@@ -1,7 +1,7 @@
 //! Partial results of aggregates. Each but the sketch and a picked row can take back a value exactly, so a group's rows needn't be stored.
 
 use datafusion::arrow::datatypes::DataType;
-use mainstem_dialect::meaning::digits::{UNITS_MIN, note_loss};
+use mainstem_dialect::meaning::rounded_average;
 use mainstem_rows::codec::{self, ColumnEncoding, Corrupt};
 
 use super::histogram::Histogram;
@@ -16,6 +16,8 @@ pub enum TotalFunction {
     /// That of decimals is cut or rounded, by the view's edition.
     Average {
         is_rounded: bool,
+        /// The digits after the point that it has more than its values.
+        digits: u8,
         /// Each argument is the sum of as many values as its factor says.
         adds_sums: bool,
     },
@@ -196,15 +198,16 @@ impl Total {
             Self::Exact { count, sum } => {
                 let sum = sum.value().ok_or(RANGE)?;
                 let value = match (function, data_type) {
-                    // The result has four more digits after the point.
-                    (TotalFunction::Average { is_rounded, .. }, _) => {
-                        let (sum, count) =
-                            (sum.checked_mul(10_000).ok_or(RANGE)?, i128::from(*count));
-                        let goes_up = is_rounded && 2 * (sum % count).abs() >= count;
-                        if (sum / count).abs() < UNITS_MIN && sum % count != 0 {
-                            note_loss();
-                        }
-                        sum / count + sum.signum() * i128::from(goes_up)
+                    (
+                        TotalFunction::Average {
+                            is_rounded: true,
+                            digits,
+                            ..
+                        },
+                        _,
+                    ) => rounded_average(sum, (*count).into(), digits).ok_or(RANGE)?,
+                    (TotalFunction::Average { .. }, _) => {
+                        sum.checked_mul(10_000).ok_or(RANGE)? / i128::from(*count)
                     }
                     _ => sum,
                 };

@@ -14,12 +14,6 @@ use super::secrets::{HIDDEN, Secrets, has_unknown_provider};
 use super::{Chosen, Environment, Plan, Step, classes, options};
 use crate::limits::{NAME_BYTES_MAX, STAGES_MAX};
 
-/// The options of converters and transforms that decide if a NULL becomes its field's default, and the values that keep it.
-const KEEPS_NULL: [(&str, bool); 2] = [
-    ("replace.null.with.default", false),
-    ("ignore.default.for.nullables", true),
-];
-
 /// A table of options that applies to a configuration.
 pub(crate) struct Section {
     /// The heading in a form.
@@ -317,16 +311,11 @@ impl Checker<'_> {
         group: &str,
         prefix: &str,
     ) -> Option<Chosen<T>> {
-        let keeps_null = KEEPS_NULL.iter().find(|(name, _)| {
-            plugin.options.iter().any(|option| option.name == *name)
-                && !self.properties.contains_key(&format!("{prefix}{name}"))
-        });
         let config = self.section(group, prefix, plugin.options)?;
         let chosen = Chosen {
             plugin,
             config,
             part,
-            keeps_null: keeps_null.map(|(name, value)| format!("{prefix}{name}={value}")),
         };
         chosen
             .build()

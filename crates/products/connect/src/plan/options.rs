@@ -170,7 +170,7 @@ pub(crate) const SOURCE: &[OptionDef] = &[
     OptionDef::new(
         AUTO_REPAIR,
         Boolean,
-        "false",
+        "true",
         "A source that captures a database repairs a topic by itself when it may differ from its table.",
     ),
     OptionDef::new(

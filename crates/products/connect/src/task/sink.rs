@@ -240,9 +240,7 @@ impl JobSink<Rejection> for Converting<'_> {
     }
 
     fn warning(&self) -> Option<String> {
-        let all = [self.outlet.warning(), self.stages.warning()];
-        let all = all.into_iter().flatten();
-        let text = all.reduce(|first, next| format!("{first}\n{next}"))?;
+        let text = self.outlet.warning()?;
         Some(self.task.describe(&text))
     }
 

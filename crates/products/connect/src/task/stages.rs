@@ -9,7 +9,6 @@ use mainstem_plugin::{
 };
 
 use super::letters::Rejection;
-use super::nulls::{self, Nulls};
 use super::outbox::{Encoded, Outbox};
 use crate::plan::{Chosen, Plan, ROUTER, Step};
 
@@ -31,8 +30,6 @@ struct Stage<T: ?Sized> {
     plugin: Box<T>,
     name: &'static str,
     class: &'static str,
-    /// See [`Chosen::keeps_null`].
-    keeps_null: Option<String>,
 }
 
 impl<T: ?Sized> Stage<T> {
@@ -41,7 +38,6 @@ impl<T: ?Sized> Stage<T> {
             plugin: chosen.build()?,
             name,
             class: chosen.plugin.class,
-            keeps_null: chosen.keeps_null.clone(),
         })
     }
 
@@ -116,7 +112,6 @@ pub(super) struct Conditional {
     transform: Stage<dyn Transform>,
     predicate: Option<Box<dyn Predicate>>,
     is_negated: bool,
-    has_replaced_null: bool,
 }
 
 impl Conditional {
@@ -137,14 +132,10 @@ impl Conditional {
         if !self.applies_to(&record) {
             return Ok(Some(record));
         }
-        let is_watched = self.transform.keeps_null.is_some() && !self.has_replaced_null;
-        let nulls = is_watched.then(|| Nulls::of(&record));
-        let changed = self.transform.plugin.apply(record);
-        let changed = changed.map_err(|cause| self.rejects(cause))?;
-        if let (Some(nulls), Some(record)) = (nulls, &changed) {
-            self.has_replaced_null |= nulls.are_replaced(record);
-        }
-        Ok(changed)
+        self.transform
+            .plugin
+            .apply(record)
+            .map_err(|cause| self.rejects(cause))
     }
 }
 
@@ -164,7 +155,6 @@ impl Stages {
                 transform: Stage::new("TRANSFORMATION", &step.transform)?,
                 predicate,
                 is_negated: step.is_negated,
-                has_replaced_null: false,
             })
         };
         Ok(Self {
@@ -241,17 +231,6 @@ impl Stages {
                 .await?
                 .map(|_| value),
         ])
-    }
-
-    /// Names the options that have turned a NULL into a default, unless the user has set them.
-    pub(super) fn warning(&self) -> Option<String> {
-        let converters = [&self.key, &self.value].into_iter();
-        let converters = converters.filter(|it| it.plugin.has_replaced_null());
-        let transforms = self.transforms.iter().filter(|it| it.has_replaced_null);
-        let options = converters
-            .map(|it| &it.keeps_null)
-            .chain(transforms.map(|it| &it.transform.keeps_null));
-        nulls::warning(&Vec::from_iter(options.filter_map(Option::as_deref)))
     }
 
     /// Prepares a record for a sink. `None` if a transform drops it.

@@ -2,6 +2,7 @@
 
 use mainstem_sql::calendar::{INFINITE_DAY, INFINITE_TIME, postgres_date};
 pub(super) use mainstem_sql::interval::{clock_text as clock, interval_text as interval};
+pub(super) use mainstem_sql::printed::{instant as timestamp, local};
 
 const DAY: i64 = 86_400_000_000;
 /// Binary values count from the year 2000.
@@ -11,23 +12,6 @@ pub(super) const EPOCH_MICROS: i64 = EPOCH_DAYS as i64 * DAY;
 /// A day since 1970.
 pub(super) fn date(days: i32) -> String {
     postgres_date(days.into(), "")
-}
-
-/// A time without a zone.
-pub(super) fn local(micros: i64) -> String {
-    with_zone(micros, "")
-}
-
-/// An instant on the clocks that are `offset` ahead of UTC.
-pub(super) fn timestamp(instant: i64, offset: i64) -> String {
-    let sign = if offset < 0 { '-' } else { '+' };
-    let zone = format!("{sign}{}", clock(offset.abs()).trim_end_matches(":00"));
-    with_zone(instant.saturating_add(offset), &zone)
-}
-
-fn with_zone(micros: i64, zone: &str) -> String {
-    let time = format!(" {}{zone}", clock(micros.rem_euclid(DAY)));
-    postgres_date(micros.div_euclid(DAY), &time)
 }
 
 /// The binary form has its infinities at the ends of its range.

@@ -1,7 +1,5 @@
 //! Writes cells as PostgreSQL does, as text or binary. The encoder of `arrow-pg` stops at 28 digits, and a DECIMAL has 38.
 
-use std::fmt::{Display, LowerExp};
-
 use bytes::{BufMut, BytesMut};
 use datafusion::arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use datafusion::arrow::compute::{CastOptions, cast_with_options};
@@ -11,6 +9,7 @@ use datafusion::arrow::datatypes::{
     TimestampMicrosecondType,
 };
 use datafusion::arrow::util::display::array_value_to_string;
+use mainstem_sql::printed::{element, float};
 use mainstem_sql::{Cells, spelled};
 use mainstem_stdx::text::hex;
 use pgwire::api::Type;
@@ -215,24 +214,4 @@ fn cast(values: &ArrayRef, wanted: &DataType) -> Result<ArrayRef> {
 
 fn check_size(bytes: usize) -> Result<()> {
     check_limit("bytes in a row", bytes, ROW_BYTES_MAX)
-}
-
-fn element(text: String) -> String {
-    let is_special = |it: char| "{},\"\\ \t\n\r\x0b\x0c".contains(it);
-    match text.is_empty() || text.eq_ignore_ascii_case("null") || text.contains(is_special) {
-        true => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),
-        false => text,
-    }
-}
-
-/// The shortest text that gives the same number. It has an exponent if it would have more than `digits` before the point.
-fn float(number: impl Display + LowerExp, digits: i32) -> String {
-    let text = format!("{number:e}");
-    let Some((mantissa, exponent)) = text.split_once('e') else {
-        return text.replace("inf", "Infinity");
-    };
-    match exponent.parse::<i32>() {
-        Ok(exponent) if !(-4..digits).contains(&exponent) => format!("{mantissa}e{exponent:+03}"),
-        _ => number.to_string(),
-    }
 }

@@ -273,7 +273,7 @@ fn treatments<'a>(roots: &[(&str, Readers)], catalog: &'a Catalog) -> BTreeMap<&
 fn keep_connection(new: &mut Definition, old: &Definition) {
     new.sealed.clone_from(&old.sealed);
     if let Some((new, old)) = new.sink_mut().zip(old.sink()) {
-        new.verifies_tls = old.verifies_tls;
+        (new.verifies_tls, new.upserts_keys) = (old.verifies_tls, old.upserts_keys);
     }
 }
 
@@ -282,7 +282,14 @@ fn define(
     job @ (_, old): (&str, &Definition),
     (before, catalog): (&Catalog, &Catalog),
 ) -> Result<(Definition, Option<Query>), SqlError> {
+    // A rebuild can be automatic, so only another statement changes how a view computes. Its zone stays.
+    let mut conventions = old
+        .query()
+        .map(|it| it.conventions.clone())
+        .unwrap_or_default();
+    conventions.is_exact |= !same_text(&old.statement, text);
     let draft = Draft {
+        conventions,
         statement: text,
         directory: old.directory.as_ref(),
         catalog,

@@ -17,23 +17,21 @@ use crate::catalog::definitions::{Definition, Details};
 const POSTGRES_URL: &str = "postgres://user:password@host:5432/database";
 const MYSQL_URL: &str = "mysql://user:password@host:3306/database";
 
-/// A topic keeps the last version of each row, whatever its size. Each event repeats its schema, which compression removes.
-const SOURCE: [(&str, &str); 7] = [
-    ("drift.repair.enabled", "true"),
+/// A topic keeps the last version of each row, whatever its size.
+const SOURCE: [(&str, &str); 4] = [
     ("topic.creation.default.cleanup.policy", "compact"),
     ("topic.creation.default.min.compaction.lag.ms", "600000"),
     ("topic.creation.default.compression.type", "zstd"),
     ("topic.creation.default.max.message.bytes", "104857600"),
-    ("key.converter.replace.null.with.default", "false"),
-    ("value.converter.replace.null.with.default", "false"),
+];
+
+const COMPACT: [(&str, &str); 2] = [
+    ("key.converter.schemas.compact", "true"),
+    ("value.converter.schemas.compact", "true"),
 ];
 
 /// One task applies each transaction whole. A row that the target refuses becomes a dead letter, so that the other tables continue.
-const SINK: [(&str, &str); 3] = [
-    ("errors.tolerance", "all"),
-    ("key.converter.replace.null.with.default", "false"),
-    ("value.converter.replace.null.with.default", "false"),
-];
+const SINK: [(&str, &str); 1] = [("errors.tolerance", "all")];
 
 #[derive(Clone, Copy, PartialEq)]
 enum System {
@@ -106,6 +104,10 @@ pub(crate) fn properties(name: &str, definition: &Definition) -> Result<Properti
         own.insert(name, value);
     }
     options.finish()?;
+    // Whoever chooses a converter gets its usual form.
+    if own.contains_key("key.converter") || own.contains_key("value.converter") {
+        own.retain(|name, _| COMPACT.iter().all(|it| it.0 != name));
+    }
     if let Details::Connector {
         rebuilds: Some(table),
         ..
@@ -137,13 +139,18 @@ fn source(
     );
     // The number keeps it apart from the sources of other clusters, and from a dropped one.
     let slot = format!("mainstem_{name:.30}_{}", definition.number);
-    let types = match definition.details {
+    let is_new = matches!(
+        definition.details,
         Details::Connector {
             has_exact_types: true,
             ..
-        } => "exact",
-        _ => "debezium",
-    };
+        }
+    );
+    let types = if is_new { "exact" } else { "debezium" };
+    let has_envelope = options.choose("envelope", &[("true", true), ("false", false)])?;
+    if !has_envelope.unwrap_or(!is_new) {
+        add(own, &COMPACT);
+    }
     let specific: &[(&str, &str)] = match system {
         System::Postgres => &[
             ("connector.class", "postgres-source"),
@@ -152,12 +159,13 @@ fn source(
             ("publication.name", &slot),
             ("publish.via.partition.root", "true"),
             ("types.mode", types),
+            // A new source sends such values as text, and an old one keeps its columns.
+            ("include.unknown.datatypes", "false"),
         ],
         _ => &[
             ("connector.class", "mysql-source"),
             ("include.schema.changes", "false"),
             ("bigint.unsigned.handling.mode", "precise"),
-            ("enable.time.adjuster", "false"),
         ],
     };
     add(own, specific);
@@ -203,7 +211,6 @@ fn sink(
             ("iceberg.tables.route-field", "_topic"),
             ("iceberg.tables.upsert-mode-enabled", "true"),
             ("iceberg.tables.auto-create-enabled", "true"),
-            ("iceberg.tables.evolve-schema-enabled", "true"),
             ("transforms.table.type", "InsertField$Value"),
             ("transforms.table.topic.field", "_topic"),
         ];
@@ -255,7 +262,12 @@ mod tests {
                     has_exact_types,
                 })
             };
-            assert_eq!(properties("s", &source).unwrap()["types.mode"], wanted);
+            let options = properties("s", &source).unwrap();
+            assert_eq!(options["types.mode"], wanted);
+            assert_eq!(
+                options.contains_key("value.converter.schemas.compact"),
+                has_exact_types
+            );
         }
     }
 }

@@ -21,8 +21,9 @@ pub(crate) fn stored_sink(definition: &Definition, catalog: &Catalog) -> Result<
     };
     let source = catalog.topics().get(&from.text).cloned();
     let source = source.ok_or_else(|| SqlError::new(format!("{} doesn't exist", from.text)))?;
-    let mut sink = SinkJob::new(&name, source, options, definition.directory.as_ref())?;
     let stored = definition.sink().cloned().unwrap_or_default();
+    let defaults = (definition.directory.as_ref(), stored.upserts_keys);
+    let mut sink = SinkJob::new(&name, source, options, defaults)?;
     let is_repair_due = stored.needs_repair();
     (sink.narrower, sink.verifies_tls) = (stored.narrower, stored.verifies_tls);
     Ok(sink.requesting(SinkRequest {

@@ -55,6 +55,7 @@ impl Subject {
         };
         if let Some(query) = definition.query() {
             (view.edition, view.surroundings.has_raw_keys) = (query.edition, query.has_raw_keys);
+            view.conventions = query.conventions.clone();
         }
         view.stores_sources = definition.stores_sources();
         view.surroundings.created_ms = Some((definition.number / 1000).cast_signed());

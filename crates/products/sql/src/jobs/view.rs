@@ -11,7 +11,7 @@ use std::time::Duration;
 use datafusion::sql::sqlparser::ast;
 use mainstem_access::{Grant, Operation, Permissions, Resource};
 use mainstem_client::RecordList;
-use mainstem_dialect::meaning::Edition;
+use mainstem_dialect::meaning::{Conventions, Edition};
 use mainstem_dialect::memory;
 use mainstem_exec::calls::{ServiceOptions, Services};
 use mainstem_exec::grants::view_grants;
@@ -63,6 +63,7 @@ pub(crate) struct View {
     /// The source or table that gets the result, if it isn't a topic of the view's own.
     pub(crate) into: Option<(Name, TopicSchema)>,
     pub(crate) edition: Edition,
+    pub(crate) conventions: Conventions,
     /// See [`Rules::stores_sources`].
     pub(crate) stores_sources: bool,
     /// Set if it runs on Flink.
@@ -170,6 +171,7 @@ impl View {
             commit_group: None,
             surroundings: Surroundings::default(),
             edition: Edition::Correcting,
+            conventions: Conventions::new(None),
             stores_sources: false,
         })
     }
@@ -215,6 +217,19 @@ impl View {
         })
     }
 
+    /// Takes the conventions of its statement. Flink has its own digits and texts, and computes in UTC.
+    pub(crate) fn adopt(&mut self, conventions: &Conventions) -> Result<(), SqlError> {
+        self.conventions = match (&self.flink, &conventions.time_zone) {
+            (None, _) => conventions.clone(),
+            (Some(_), None) => Conventions::default(),
+            (Some(_), Some(zone)) => {
+                let message = format!("a view on Flink computes in UTC, and not in {zone}");
+                return Err(SqlError::new(message).hint("first: SET TIME ZONE 'UTC'"));
+            }
+        };
+        Ok(())
+    }
+
     pub(crate) fn rules(&self) -> Rules {
         // With a timeout, nothing is left to correct. The others need a result that is no TABLE.
         let is_final = self.has_idle_timeout
@@ -226,6 +241,7 @@ impl View {
                 true => self.edition.min(Edition::Complete),
                 false => self.edition,
             },
+            conventions: self.conventions.clone(),
             corrects: false,
             ttl: self.ttl,
             services: self.services.clone(),

@@ -103,6 +103,12 @@ pub(super) fn call(expr: &Expr, schema: &DFSchema, may_sketch: bool) -> Option<P
         "sum" if is_number => TotalFunction::Sum,
         "avg" if is_number => TotalFunction::Average {
             is_rounded: is_rounded(&call.func),
+            digits: match (&data_type, expr.get_type(schema)) {
+                (DataType::Decimal128(_, own), Ok(DataType::Decimal128(_, all))) => {
+                    all.abs_diff(*own)
+                }
+                _ => 0,
+            },
             adds_sums: false,
         },
         "min" if is_plain => TotalFunction::Min,

@@ -94,6 +94,7 @@ fn cell(column_type: ColumnType, time_unit: TimestampUnit, json: &str) -> Option
         watermark: None,
         closed: None,
         has_corrections: false,
+        numerics: Vec::new(),
         follows: None,
         has_hidden_key: false,
     });

@@ -20,7 +20,8 @@ use crate::limits::{CONNECTOR_NAME_MAX, CONNECTOR_RETRIES, CONNECTOR_WAIT, FIRST
 const NO_WORKER: &str = "a node runs it unless it has --connect off, and a worker if it has --connect HOST:PORT; see SHOW JOBS";
 
 /// The options that the offsets, the topics and the keys of a source depend on.
-const FIXED: [&str; 4] = [
+const FIXED: [&str; 5] = [
+    "key.converter.schemas.compact",
     "connector.class",
     "topic.prefix",
     "tables.topic",
@@ -167,6 +168,7 @@ impl Session {
         };
         let (before, after) = (properties(name, old)?, properties(name, &new)?);
         if let Some(option) = FIXED.iter().find(|it| before.get(**it) != after.get(**it)) {
+            let option = option.replace(FIXED[0], "envelope");
             let error = SqlError::new(format!("the {option} of {name} can't be changed"));
             return Err(error.hint("create another source"));
         }

@@ -1,6 +1,5 @@
 //! `CREATE`: turns each kind of statement into a definition, and words its outcome.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use datafusion::sql::sqlparser::ast;
@@ -255,11 +254,10 @@ impl Session {
             .find(|found| found.name == topic && self.may_refill);
         let refills_from = found.map(|topic| topic.id);
         let is_lone = self.connected().await?.cluster.is_lone();
-        let (may_repeat, caution) = (AtomicBool::new(false), OnceLock::new());
+        let may_repeat = AtomicBool::new(false);
         let new = |draft: Draft<'_>| {
             let (mut definition, sink) = draft.sink(name, &from, options.clone())?;
             may_repeat.store(sink.guarantee() == Guarantee::AtLeastOnce, Relaxed);
-            caution.get_or_init(|| sink.caution());
             if let Some(sink) = definition.sink_mut() {
                 sink.refills_from.clone_from(&refills_from);
                 let near = |file| Site::id_above(file).or((!is_lone).then(String::new));
@@ -271,7 +269,6 @@ impl Session {
             .create(name, (&statement, Inputs::Name(&from)), same, new)
             .await?;
         let started = self.started(name, created).await?;
-        self.warnings.extend(caution.into_inner().flatten());
         let notes = [
             self.password_note(&statement).await?,
             may_repeat.into_inner().then_some(REPEATED_ROWS),

@@ -65,6 +65,7 @@ fn equals_backfill(step: &Step, reports: &BTreeMap<String, JobReport>) -> bool {
     };
     reports.get(&step.name).is_some_and(is_healthy)
         && (step.query.as_ref()).is_some_and(|it| it.body.is_timeless())
-        && old.query().map(|it| it.edition) == new.query().map(|it| it.edition)
+        && old.query().map(|it| (it.edition, &it.conventions))
+            == new.query().map(|it| (it.edition, &it.conventions))
         && old.functions() == new.functions()
 }

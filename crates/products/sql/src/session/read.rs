@@ -6,6 +6,7 @@ use std::time::Instant;
 use datafusion::sql::sqlparser::ast;
 use mainstem_access::{AuditAction, Operation};
 use mainstem_client::when;
+use mainstem_dialect::meaning::Conventions;
 use mainstem_dialect::meaning::syntax_warnings;
 use mainstem_dialect::zone::session_zone;
 use mainstem_exec::changes;
@@ -49,12 +50,9 @@ impl Session {
         Ok(warnings)
     }
 
-    /// The warning for something that computes in UTC, unless the session does too.
-    pub(super) fn ignored_zone(&self, what: &str) -> Option<String> {
-        session_zone(self.time_zone.as_deref()).ok()??;
-        Some(format!(
-            "{what} computes in UTC, not in the session's time zone; for local times, write AT TIME ZONE"
-        ))
+    /// Those of a new view or job.
+    pub(super) fn conventions(&self) -> Conventions {
+        Conventions::new(session_zone(self.time_zone.as_deref()).ok().flatten())
     }
 
     pub(super) async fn query(&mut self, query: Box<ast::Query>) -> Result<Rows, SqlError> {
@@ -104,9 +102,10 @@ impl Session {
         let (lease, zone) = (self.lease.clone(), session_zone(self.time_zone.as_deref())?);
         let rows = match Emit::of(&query) {
             Some(_) => {
-                warnings.extend(self.ignored_zone("EMIT CHANGES"));
                 let readable = self.readable_of(all.iter());
-                let plan = |tap| crate::plan::tapped_view(&query, &readable, tap);
+                let plan = |tap| {
+                    crate::plan::tapped_view(&query, &readable, (tap, Conventions::new(zone)))
+                };
                 changes::start(&plan, Emit::limit(&query), user, lease)
             }
             None => {

@@ -300,7 +300,11 @@ impl Session {
             let name = name.text.clone();
             return Err(PermissionError::Inputs { name }.into());
         }
-        let statement = hide_passwords(&found.statement);
+        let zone = found
+            .query()
+            .and_then(|it| it.conventions.time_zone.as_ref());
+        let zone = zone.map(|it| format!("-- Created after SET TIME ZONE '{it}'.\n"));
+        let statement = zone.unwrap_or_default() + &hide_passwords(&found.statement);
         let rows = vec![texts([&statement])];
         Ok(StatementResult::Listing(&["statement"], rows))
     }

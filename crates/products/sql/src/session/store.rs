@@ -122,6 +122,7 @@ impl Session {
             statement,
             directory: &self.directory,
             catalog,
+            conventions: self.conventions(),
         }
     }
 }

@@ -103,8 +103,8 @@ fn a_function_takes_and_returns_arrays_with_brackets() {
 }
 
 #[test]
-fn a_mixture_of_unrelated_types_warns() {
-    let (time, array) = (Some("counts from 1970"), Some("array into a text"));
+fn a_mixture_of_unrelated_types_is_refused() {
+    let (time, array) = (Some("a number"), Some("a text to an array"));
     for (text, wanted) in [
         ("SELECT ARRAY[1, 2] || '{3}'", array),
         ("SELECT '{0}' || ARRAY[1, 2]", array),
@@ -118,9 +118,11 @@ fn a_mixture_of_unrelated_types_warns() {
     ] {
         let (context, query) = (planner(), generated(text).unwrap());
         let planned = mainstem_dialect::now::run_now(frame_in(&context, &query, None));
-        let warnings = planned.expect(text).warnings.concat();
-        let is_right = wanted.map_or(warnings.is_empty(), |it| warnings.contains(it));
-        assert!(is_right, "{text}: {warnings}");
+        match (planned, wanted) {
+            (Ok(planned), None) => assert!(planned.warnings.is_empty(), "{text}"),
+            (Err(error), Some(cause)) => assert!(error.to_string().contains(cause), "{error}"),
+            _ => panic!("{text}"),
+        }
     }
 }
 

@@ -51,6 +51,14 @@ fn images() -> impl Iterator<Item = [&'static str; 5]> {
 }
 
 #[test]
+fn an_option_moves_a_year_before_100_and_warns() {
+    let (mut table, _) = table("DATE", "enable.time.adjuster=true").unwrap();
+    let value = read(&mut table, &hex("010a0001"), &hex("00228c00")).unwrap();
+    assert_eq!(value, Value::Int(1));
+    assert!(table.warnings.concat().contains("before 100"));
+}
+
+#[test]
 fn a_value_arrives_or_warns_once() {
     for [declared, map, image, expected, warning] in images() {
         let (mut table, schema) = table(declared, "").unwrap();

@@ -1,5 +1,6 @@
 //! Dates, times and intervals, as a session in UTC prints them. Years range from 4713 BC to 5874897, which is more than `jiff` holds.
 
+use mainstem_convert::json::compact::{INFINITE_DAYS, INFINITE_MICROS, INFINITE_MILLIS};
 use mainstem_plugin::{Config, Kind, Schema, Value, logical};
 
 use super::{Mapping, debezium};
@@ -11,11 +12,6 @@ const HOUR: i64 = 60 * MINUTE;
 const DAY: i64 = 24 * HOUR;
 /// A twelfth of 365.25 days.
 const MONTH: i64 = 1461 * DAY / 48;
-
-/// Debezium's numbers for `-infinity` and `infinity`.
-const INFINITE_DAYS: [i64; 2] = [-2_147_472_691, 2_146_033_979];
-const INFINITE_MILLIS: [i64; 2] = [-9_223_372_036_832_400_000, 9_223_372_036_825_200_000];
-const INFINITE_MICROS: [i64; 2] = [i64::MIN, i64::MAX];
 
 pub fn date(config: &Config) -> Mapping {
     let schema = match config.text("time.precision.mode") {

@@ -67,6 +67,7 @@ fn comparing(expr: &mut Expr, parts: &[Known], schema: &DFSchema) -> Result<Opti
         return Ok(Some(Known::default()));
     }
     let first = call.args[0].clone();
+    let is_citext = matches!(parts[0].domain(), Some(Domain::Citext { .. }));
     let mut all = Operand::all(&mut call.args, parts);
     Ok(Some(match &*name {
         "coalesce" | "nvl" => chosen(&mut all, schema)?,
@@ -95,6 +96,13 @@ fn comparing(expr: &mut Expr, parts: &[Known], schema: &DFSchema) -> Result<Opti
             }
             Known::default()
         }
+        // PostgreSQL has these for a CITEXT too, and they ignore case.
+        "replace" | "split_part" | "translate" | "regexp_replace" | "regexp_match" if is_citext => {
+            return datafusion::common::plan_err!(
+                "{name} can't ignore the case of a CITEXT; cast it to TEXT"
+            );
+        }
+        "starts_with" if is_citext => Known::default(),
         "strpos" | "starts_with" | "ends_with" | "contains" => {
             search(&mut all)?;
             Known::default()

@@ -101,7 +101,9 @@ pub(super) fn dominant<'a>(all: &[Operand<'a>]) -> Option<&'a Domain> {
     let domain = ranked.max_by_key(|it| it.0)?.1;
     // Beside another column of text, a CITEXT is a text too.
     let is_own = |it: &Operand<'_>| {
-        is_constant(it.value) || matches!(it.known.inner_domain(), Some(Domain::Citext { .. }))
+        let is_cast = matches!(&*it.value, Expr::Cast(it) if it.field.data_type().is_string());
+        (is_constant(it.value) && !is_cast)
+            || matches!(it.known.inner_domain(), Some(Domain::Citext { .. }))
     };
     (!matches!(domain, Domain::Citext { .. }) || all.iter().all(is_own)).then_some(domain)
 }

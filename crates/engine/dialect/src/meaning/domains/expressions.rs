@@ -156,6 +156,12 @@ fn with_domains(expr: &mut Expr, parts: &[Known], schema: &DFSchema) -> Result<K
             match (parts[0].domain(), field.data_type()) {
                 (Some(Domain::Real), DataType::Float64) => Real::Exact.wrap(value),
                 (Some(Domain::Bits), to) if to.is_numeric() => TextMap::BitsAsNumber.wrap(value)?,
+                (Some(Domain::Real), to) if to.is_string() => {
+                    **value = datafusion::logical_expr::cast(
+                        std::mem::take(&mut **value),
+                        DataType::Float32,
+                    );
+                }
                 (Some(_), to) if to.is_string() => {
                     return Ok(Known::of(inherited(parts[0].column_type.iter())));
                 }

@@ -1,8 +1,8 @@
 //! The fast path for envelopes and change events. It compares a schema with a known one instead of parsing it, and reads the rows in place.
 
 use mainstem_client::BorrowedRecord;
-use mainstem_schema::FieldCell;
 use mainstem_schema::scanner::{Expected, Scanner};
+use mainstem_schema::{FieldCell, compact};
 
 use super::Reading;
 use super::key::Key;
@@ -26,6 +26,12 @@ impl RowDecoder {
     ) -> Option<Result<(), DecodeErrorCause>> {
         let (payload, mapping) = match envelope::is_possible(value) {
             true => self.inline.open_known(value)?,
+            false
+                if self.schema.format.is_debezium()
+                    && value.starts_with(compact::START.as_bytes()) =>
+            {
+                (value, self.inline.of_compact(value)?)
+            }
             false => (value, &self.by_name),
         };
         let event = match self.schema.format.is_debezium() {

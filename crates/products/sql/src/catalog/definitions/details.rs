@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use mainstem_client::stored::StoredValueError;
-use mainstem_dialect::meaning::Edition;
+use mainstem_dialect::meaning::{Conventions, Edition};
 use mainstem_exec::sink::EarlierRows;
 use mainstem_rows::schema::ColumnType;
 use mainstem_security::Home;
@@ -90,6 +90,8 @@ pub(crate) struct QueryDetails {
     pub(crate) expansion: Expansion,
     /// The rules by which it computes.
     pub(crate) edition: Edition,
+    #[serde(flatten)]
+    pub(crate) conventions: Conventions,
     /// True if it writes its rows in the order of their event time.
     pub(crate) is_sorted: bool,
     /// True if the job may write to its topic for late records.
@@ -136,6 +138,10 @@ pub(crate) struct InsertDetails {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each of them is independent of the others"
+)]
 pub(crate) struct SinkDetails {
     /// The file or directory that it uses. Only a worker that may use it runs the sink.
     pub(crate) file: Option<PathBuf>,
@@ -169,6 +175,9 @@ pub(crate) struct SinkDetails {
     pub(crate) late_columns: Vec<String>,
     /// False if release 0.5 has created it, and the certificate of its database has never passed a check.
     pub(crate) verifies_tls: bool,
+    /// False if release 0.5 has created it. Its lake is then a history by default, also of rows with a key.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) upserts_keys: bool,
 }
 
 impl SinkDetails {

@@ -84,6 +84,7 @@ fn rights(node: &Arc<Node>, user: &str) -> Permissions {
 fn draft(statement: &str, catalog: &Catalog) -> (String, Definition) {
     let directory = "/".as_ref();
     let draft = Draft {
+        conventions: mainstem_dialect::meaning::Conventions::new(None),
         statement,
         directory,
         catalog,

@@ -15,6 +15,7 @@ fn stored(sales: &str, view: &str) -> Catalog {
     let mut catalog = Catalog::default();
     for (name, text) in [("sales", sales), ("products", PRODUCTS), ("v", view)] {
         let draft = Draft {
+            conventions: mainstem_dialect::meaning::Conventions::new(None),
             statement: text,
             directory: ".".as_ref(),
             catalog: &catalog,

@@ -34,8 +34,7 @@ fn totals_are_exact_after_deletions() {
     ]);
     view.step(&[amount(4, 7, 0.7, "0.01"), record("d", "3", None)]);
     view.step(&[record("d", "1", None)]);
-    let wanted =
-        r#"{"k":7,"v":0.8999999999999999,"mean":0.44999999999999996,"m":0.21,"share":0.105000}"#;
+    let wanted = r#"{"k":7,"v":0.8999999999999999,"mean":0.44999999999999996,"m":0.21,"share":0.10500000000000000000}"#;
     assert_eq!(view.rows.values().collect::<Vec<_>>(), [wanted]);
     // Both zeros are one group.
     let mut view = Running::new("SELECT v * -1 AS w, count(*) AS n FROM d GROUP BY v * -1");

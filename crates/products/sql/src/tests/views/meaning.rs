@@ -166,13 +166,16 @@ fn queries_and_views_warn_if_rounding_leaves_few_digits() {
     let latest: BTreeMap<_, _> = (1..=300).map(row).collect();
     let records: Vec<Record> = latest.values().cloned().collect();
     for (columns, warns) in [
-        ("sum(m / 10000000)", true),
-        ("max(12 / 1000000.0)", true),
-        ("max(1 / 300.0)", true),
-        ("avg(CAST(id / 300 AS DECIMAL(9,0)))", true),
-        ("avg(CAST(id / 200 AS DECIMAL(9,0)))", false),
-        ("max(1 / 30.0)", false),
-        ("max(1 / 10000.0)", false),
+        ("sum(m / 10000000 / 1000000000000000)", true),
+        ("max(0.13 / 3000000000000000000)", true),
+        (
+            "avg(CAST(id / 300 AS DECIMAL(9,0)) * 0.00000000000000001)",
+            true,
+        ),
+        ("sum(m / 10000000)", false),
+        ("max(12 / 1000000.0)", false),
+        ("max(1 / 300.0)", false),
+        ("avg(CAST(id / 300 AS DECIMAL(9,0)))", false),
         ("max(0 / 7.0)", false),
         ("max(round(m / 10000000, 2))", false),
         ("max(m / 10000000 * 1000000)", false),
