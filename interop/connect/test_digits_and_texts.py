@@ -26,7 +26,7 @@ AGGREGATES = [
 ]
 TEXTS = """
     x::text; r::text; at::text; ts::text; day::text; iv::text; ids::text; tags::text; concat(x, '|', at, '|', ts, '|', ids); 'k' || x || at; md5(at::text || ts::text)
-    (at - TIMESTAMPTZ '2026-01-01 00:00+00')::text; (at AT TIME ZONE 'Asia/Tokyo')::text; date_trunc('day', at)::text; TIMESTAMP '2026-01-31 12:00' || id::text
+    (at - TIMESTAMPTZ '2026-01-01 00:00+00')::text; (at AT TIME ZONE 'Asia/Tokyo')::text; ts::timestamp(0)::text; date_trunc('day', at)::text; TIMESTAMP '2026-01-31 12:00' || id::text
 """
 IN_A_ZONE = [
     "SELECT at::date AS day, count(*) AS n FROM t GROUP BY 1",

@@ -181,7 +181,7 @@ def test_a_new_partition_loses_no_update(postgres, node, eventually, identity):
 
 def events(node, table):
     lines = node.run("consume", f"shop.{table}", "--until-end").splitlines()
-    return [json.loads(line)["payload"] for line in lines if line.startswith("{")]
+    return [json.loads(line) for line in lines if line.startswith("{")]
 
 
 def test_events_are_those_of_a_full_identity(postgres, node, eventually):

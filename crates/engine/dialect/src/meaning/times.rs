@@ -67,8 +67,8 @@ pub(super) fn finer(
 
 fn coarser(time: &Expr, result: &DataType, schema: &DFSchema) -> Option<Expr> {
     let step = match result {
-        DataType::Timestamp(TimeUnit::Second, None) => SECOND,
-        DataType::Timestamp(TimeUnit::Millisecond, None) => 1000,
+        DataType::Timestamp(TimeUnit::Second, _) => SECOND,
+        DataType::Timestamp(TimeUnit::Millisecond, _) => 1000,
         _ => return None,
     };
     let is_time = is_timestamp(&type_of(time, schema));
