@@ -46,7 +46,7 @@ bad = [{"price": 1}, {"id": 2, "price": 0.125}]
 send("theirs", *bad, {"id": 1, "price": 12.5, "day": "2026-01-31", "data": "AP8=", "tags": {"a": 1}, "key": str(UUID(int=7)), "more": 1})
 sink("theirs", {"iceberg.tables": "shop.theirs", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "letters"})
 table = filled("shop.theirs", 1)
-check("values take the types of PyIceberg's table", list(table.scan().to_arrow().to_pylist()[0].values()), [1, Decimal("12.50"), date(2026, 1, 31), b"\0\xff", [("a", 1)], UUID(int=7)])
+check("values take the types of PyIceberg's table", list(table.scan().to_arrow().to_pylist()[0].values()), [1, Decimal("12.50"), date(2026, 1, 31), b"\0\xff", [("a", 1)], UUID(int=7), 1])
 check("rows that don't fit are dead letters", [json.loads(letter.value()) for letter in cluster.read("letters")], bad)
 table.append(table.scan().to_arrow())
 send("theirs", {"id": 3})

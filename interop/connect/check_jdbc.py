@@ -97,7 +97,7 @@ def edge_values():
     types = "SELECT format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = 'edges'::regclass AND attnum > 1 ORDER BY attnum"
     check("the new table has the types of the source", postgres.psql(types), list(EDGES))
     numbers = 'SELECT bigint, "numeric(38,10)", numeric FROM "edges.public.edges" WHERE id = 0'
-    becomes("SQLite keeps every digit", numbers, [(-(2**63), EDGES["numeric(38,10)"][0], EDGES["numeric"][0])], sqlite)
+    becomes("SQLite keeps every digit", numbers, [(-(2**63), EDGES["numeric(38,10)"][0].encode(), EDGES["numeric"][0].encode())], sqlite)
 
 
 def decimals():

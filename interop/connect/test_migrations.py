@@ -195,7 +195,7 @@ def test_a_truncate_event_empties_the_table_for_every_reader(postgres, node, eve
 
 def test_a_sink_that_creates_its_table_again_warns_until_the_repair(postgres, node):
     def is_warning():
-        return "was created after earlier records" in node.trace("copy")
+        return any("was created after earlier records" in task.get("trace", "") for task in node.tasks("copy"))
 
     def insert(number, rows):
         postgres.sql(f"INSERT INTO a VALUES ({number})")

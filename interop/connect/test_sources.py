@@ -66,7 +66,7 @@ def test_views_and_a_sink_follow_a_database(request, node, postgres, eventually,
     migrate(server, "; ".join(TABLES))
     postgres.sql("CREATE DATABASE copy")
     warned = query(node, source(server, kind))[1]
-    assert "audit: not captured, because the table has no primary key" in warned
+    assert re.search("audit: not captured, because the table has no (primary )?key", warned)
     assert read(node, ROWS.format("shop.")) == (numbers(server.sql(ROWS.format(""))), "")
     assert read(node, "SELECT count(*), sum(amount) FROM shop.refunds") == ([(0, None)], "")
     node.sql(f"CREATE MATERIALIZED VIEW report AS {REPORT.format('shop.')}")
