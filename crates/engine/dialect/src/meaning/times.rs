@@ -66,13 +66,15 @@ pub(super) fn finer(
 }
 
 fn coarser(time: &Expr, result: &DataType, schema: &DFSchema) -> Option<Expr> {
-    let step = match result {
-        DataType::Timestamp(TimeUnit::Second, _) => SECOND,
-        DataType::Timestamp(TimeUnit::Millisecond, _) => 1000,
+    let (step, zone) = match result {
+        DataType::Timestamp(TimeUnit::Second, zone) => (SECOND, zone),
+        DataType::Timestamp(TimeUnit::Millisecond, zone) => (1000, zone),
         _ => return None,
     };
     let is_time = is_timestamp(&type_of(time, schema));
-    let rounded = || Rounded(step).call(vec![cast(time.clone(), TIMESTAMP)], TIMESTAMP);
+    // A cast to a type with a zone would fail for an infinity.
+    let micros = DataType::Timestamp(TimeUnit::Microsecond, zone.clone());
+    let rounded = || Rounded(step).call(vec![cast(time.clone(), TIMESTAMP)], micros);
     is_time.then(|| cast(rounded(), result.clone()))
 }
 
@@ -117,13 +119,14 @@ impl Kernel for Rounded {
         "rounded_time"
     }
 
-    fn apply(&self, columns: &[ArrayRef], _: &DataType) -> Result<ArrayRef> {
+    fn apply(&self, columns: &[ArrayRef], result: &DataType) -> Result<ArrayRef> {
         let round = |time: i64| {
             let half = self.0 / 2 - i64::from(time < YEAR_2000);
             let later = time.saturating_add(half);
             later.saturating_sub(later.rem_euclid(self.0))
         };
         let times = columns[0].as_primitive::<TimestampMicrosecondType>();
-        Ok(Arc::new(times.unary::<_, TimestampMicrosecondType>(round)))
+        let rounded = times.unary::<_, TimestampMicrosecondType>(round);
+        Ok(Arc::new(rounded.with_data_type(result.clone())))
     }
 }
