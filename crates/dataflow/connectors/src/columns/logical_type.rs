@@ -130,7 +130,7 @@ impl LogicalType {
             Self::Time(_) | Self::Timestamp(_) if !has_name => &["time", "date"],
             Self::Duration(_) => &["interval", "time"],
             Self::Period => &["interval", "text", "character"],
-            Self::BigDecimal => &["numeric", "double", "real", "text", "character"],
+            Self::BigDecimal => &["numeric", "decimal", "double", "real", "text", "character"],
             Self::Uuid if schema.is_some_and(|schema| schema.kind == Kind::Bytes) => {
                 &["uuid", "text", "character"]
             }

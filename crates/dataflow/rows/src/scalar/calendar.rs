@@ -16,9 +16,14 @@ pub const INFINITE_TIME: i64 = INFINITE_DAY as i64 * DAY;
 /// The calendar repeats after 400 years.
 const CYCLE_DAYS: i64 = 146_097;
 
-/// Any later day is `infinity`, and any earlier one `-infinity`.
-pub fn clamped_day(days: i64) -> i32 {
-    days.clamp((-INFINITE_DAY).into(), INFINITE_DAY.into()) as i32
+/// PostgreSQL's last date. Debezium writes the infinities as counts of days beyond it.
+const LAST_POSTGRES_DAY: i64 = 2_145_042_905;
+
+/// `None` for a finite day that a DATE can't hold, because it must not read as `infinity`.
+pub fn checked_day(days: i64) -> Option<i32> {
+    let limit = i64::from(INFINITE_DAY);
+    let is_too_far = (limit + 1..=LAST_POSTGRES_DAY).contains(&days.saturating_abs());
+    (!is_too_far).then(|| days.clamp(-limit, limit) as i32)
 }
 
 pub fn clamped_time(micros: i64) -> i64 {
@@ -28,7 +33,7 @@ pub fn clamped_time(micros: i64) -> i64 {
 /// Reads `infinity`, `20260-01-01`, `-0043-03-15` and `0044-03-15 BC`.
 pub fn far_date(text: &str) -> Option<i32> {
     let days = far(text, |near| Some(i64::from(time::date(near)?) * DAY))? / i128::from(DAY);
-    Some(clamped_day(days.try_into().ok()?))
+    checked_day(days.try_into().ok()?)
 }
 
 /// The same with a time of day.
@@ -118,5 +123,6 @@ mod tests {
             assert_eq!(postgres_date(days.into(), ""), postgres);
         }
         assert_eq!(far_date("20260-02-30"), None);
+        assert_eq!(far_date("5874897-12-31"), None);
     }
 }

@@ -2,7 +2,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use mainstem_rows::limits::DAY;
-use mainstem_rows::scalar::calendar::{clamped_day, clamped_time};
+use mainstem_rows::scalar::calendar::{checked_day, clamped_time};
 use mainstem_rows::scalar::interval::{self, clock_text};
 use mainstem_rows::schema::{ColumnType, Domain, TimestampUnit};
 use mainstem_schema::ConnectType;
@@ -90,12 +90,12 @@ impl LogicalType {
                 decimal(&value, scale)?
             }
             (Self::Date, Scalar::Number(days), ColumnType::Date) => {
-                return Some(ScalarValue::Date(clamped_day(days.parse().ok()?)));
+                return checked_day(days.parse().ok()?).map(ScalarValue::Date);
             }
             // The rows from before a column became a timestamp.
             (Self::Date, Scalar::Number(days), ColumnType::Timestamp) => {
-                let micros = days.parse::<i64>().ok()?.saturating_mul(DAY);
-                return Some(ScalarValue::Timestamp(clamped_time(micros)));
+                let days = i64::from(checked_day(days.parse().ok()?)?);
+                return Some(ScalarValue::Timestamp(days * DAY));
             }
             (Self::Timestamp(unit), Scalar::Number(count), ColumnType::Timestamp) => {
                 return Some(ScalarValue::Timestamp(clamped_time(micros(&count, unit)?)));
