@@ -266,7 +266,7 @@ def sinks_and_views():
         CREATE SINK in_postgres FROM sales WITH (connector = 'postgres', url = '{url}', table = 'copy');
         CREATE SINK in_sqlite FROM sales WITH (connector = 'sqlite', path = '{DIR}/reports.db', table = 'copy', reconcile.interval = '1 second');
         CREATE SINK in_lake FROM sales WITH (connector = 'iceberg', warehouse = '{DIR}/house', mode = 'upsert', commit.interval.ms = 200);
-        CREATE SINK history FROM sales WITH (connector = 'iceberg', warehouse = '{DIR}/house', commit.interval.ms = 200)""")
+        CREATE SINK history FROM sales WITH (connector = 'iceberg', warehouse = '{DIR}/house', mode = 'append', commit.interval.ms = 200)""")
     names = ["by_note", "in_postgres", "in_sqlite", "in_lake", "history", "sales"]
     for name in names:
         equal(name)

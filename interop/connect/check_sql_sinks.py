@@ -101,7 +101,7 @@ cluster.run("sql", "-e", f"CREATE TABLE orders ({columns}); CREATE MATERIALIZED 
 to_redis = {"connector": "redis", "url": f"redis://:{SECRET}@127.0.0.1:{cache_server.port}"}
 to_s3 = {"connector": "s3", "url": moto.url, "bucket": "lake", "s3.region": "us-east-1", "aws.access.key.id": "id", "aws.secret.access.key": SECRET}
 access = {f"iceberg.catalog.{name}": value for name, value in (rest.s3 | rest.KEYS | {"s3.secret-access-key": SECRET}).items()}
-to_rest = {"connector": "iceberg", "url": rest.url, "table": "shop.orders", "commit.interval.ms": 300} | access
+to_rest = {"connector": "iceberg", "url": rest.url, "table": "shop.orders", "mode": "append", "commit.interval.ms": 300} | access
 sink("cached", "orders", to_redis)
 sink("shops", "per_shop", to_redis)
 sink("found", "orders", {"connector": "elasticsearch", "url": search.url})
