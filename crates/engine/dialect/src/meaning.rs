@@ -26,12 +26,15 @@ mod quoted;
 mod quotients;
 mod regexes;
 mod relations;
+mod repeats;
 mod rewrite;
 mod rows;
 mod runnable;
+mod scopes;
 mod series;
 mod shifts;
 mod spellings;
+mod statistics;
 mod subqueries;
 mod syntax;
 mod text;
@@ -204,6 +207,20 @@ pub(crate) async fn plan_in(
     query: &ast::Query,
     reading: Reading,
 ) -> Result<AnalysedPlan> {
+    let mut query = Box::new(query.clone());
+    if reading.is_exact {
+        repeats::correct(&mut query).map_err(refusal)?;
+        fold_capitals(state, &mut query).await;
+        // The catalog is in memory, so planning never waits.
+        scopes::correct(&mut query, &|part| {
+            let planned = Box::pin(plan_named(state, part, reading))
+                .now_or_never()?
+                .ok()?;
+            let fields = planned.plan.schema().fields().iter();
+            Some(fields.map(|it| it.name().clone()).collect())
+        });
+    }
+    let query = &*query;
     let planned = plan_named(state, query, reading).await?;
     // Only a plan with a zone tells local times from instants, whose text has an offset.
     if planned.prints_time && reading.zone.is_none() {
@@ -255,13 +272,17 @@ async fn plan_once(
     let marking = marking.transpose()?;
     let planner = marking.as_deref().unwrap_or(state);
     let statement = |query| Statement::Statement(Box::new(ast::Statement::Query(query)));
-    let renamed = series::with_column_names(&corrected);
+    if reading.is_exact {
+        corrected = series::with_column_names(&corrected, false).unwrap_or(corrected);
+    }
+    let renamed = series::with_column_names(&corrected, true);
     let mut written = planner.statement_to_plan(statement(corrected)).await;
     // Only as a second try, because the new name could hide a column of another table.
     if let (Err(_), Some(renamed)) = (&written, renamed) {
         written = planner.statement_to_plan(statement(renamed)).await;
     }
     let written = written.map_err(|error| with_written_call(error, query))?;
+    let written = scopes::unmark(written)?;
     cast_names::check_groups(&written)?;
     let written = lateral::rank(crate::window::lower(state, written)?)?;
     let (plan, mut types) = domains::correct(state, written.clone(), zone.is_some())?;

@@ -37,7 +37,8 @@ use crate::error::{ErrorClass, SqlError, TextSpan};
 pub use crate::expressions::{arguments_of, call, cast, constant, take};
 pub use capitals::fold_capitals;
 pub use columns::{
-    enclose, hide_system_columns, named_columns, names_column, names_system_column, with_names,
+    enclose, hide_system_columns, makes_text, named_columns, names_column, names_system_column,
+    with_names,
 };
 use computed::AddColumns;
 pub use computed::Computed;
@@ -45,7 +46,7 @@ pub use connector::SERVERS_OPTION;
 pub use create::missing_columns;
 use first_word::{kind, statement};
 pub use function::{FunctionDefinition, expand_calls};
-pub use inline::inline;
+pub use inline::{inline, substitute};
 use input::Input;
 pub use input::{normal, place, same_text};
 pub use line_ends::with_line_feeds;

@@ -7,6 +7,7 @@
 
 mod calls;
 mod comparisons;
+mod distinct_lists;
 mod expressions;
 mod groups;
 mod keys;

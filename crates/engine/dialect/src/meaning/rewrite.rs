@@ -15,7 +15,7 @@ use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 use super::mixtures::Mixture;
 use super::{
     average, coercion, conditions, doubles, formula, intervals, mixtures, printing, quoted,
-    quotients, regexes, relations, subqueries, text, times, windows,
+    quotients, regexes, relations, statistics, subqueries, text, times, windows,
 };
 use crate::tree::{PlanTree, Tree};
 
@@ -188,6 +188,15 @@ impl Rewriter {
             self.prints_time |= has_time;
             if let Some(corrected) = quotients::correct(&expr, schema) {
                 (expr, is_changed, self.is_corrected) = (corrected, true, true);
+            }
+            for rule in [
+                statistics::correct,
+                text::correct_case,
+                windows::correct_range,
+            ] {
+                if let Some(corrected) = rule(&expr, schema) {
+                    (expr, is_changed) = (corrected, true);
+                }
             }
         }
         if let Some(rounded) = average::correct(&expr, schema, self.is_exact) {

@@ -146,8 +146,9 @@ impl Series {
     }
 }
 
-/// The query with PostgreSQL's name for the column of each series, where it uses that name. `None` if it has no series.
-pub(super) fn with_column_names(query: &Query) -> Option<Box<Query>> {
+/// The query with PostgreSQL's name for the column of each series. `None` if it has no series. `are_used` chooses the series whose name
+/// the query uses as a column, or the others. Those keep DataFusion's name if the query uses that.
+pub(super) fn with_column_names(query: &Query, are_used: bool) -> Option<Box<Query>> {
     let found = walk::relations(query, |name| {
         match name.to_string().eq_ignore_ascii_case(SERIES) {
             true => Break(()),
@@ -164,13 +165,16 @@ pub(super) fn with_column_names(query: &Query) -> Option<Box<Query>> {
         }
         Continue(())
     });
+    if !are_used && used.contains("value") {
+        return None;
+    }
     let mut renamed = Box::new(query.clone());
-    let _ = walk::visit_mut(&mut renamed, &mut Names(used));
+    let _ = walk::visit_mut(&mut renamed, &mut Names(used, are_used));
     Some(renamed)
 }
 
-/// The names of the columns that a query uses.
-struct Names(BTreeSet<String>);
+/// The names of the columns that a query uses, and whether a series must have one of them.
+struct Names(BTreeSet<String>, bool);
 
 impl VisitorMut for Names {
     type Break = ();
@@ -188,7 +192,7 @@ impl VisitorMut for Names {
             let name = alias
                 .as_ref()
                 .map_or(Ident::new(SERIES), |it| it.name.clone());
-            if self.0.contains(&normal(name.clone())) {
+            if self.0.contains(&normal(name.clone())) == self.1 {
                 *alias = Some(TableAlias {
                     explicit: true,
                     name: name.clone(),

@@ -1,4 +1,4 @@
-//! `SIMILAR TO`, whose pattern DataFusion takes for a regular expression, `replace` of an empty text, and values that become text.
+//! `SIMILAR TO`, whose pattern DataFusion takes for a regular expression, `replace` of an empty text, the case of letters, and values that become text.
 
 use std::sync::Arc;
 
@@ -20,6 +20,13 @@ const NOWHERE: &str = "\u{FDD0}\u{FFFF}\u{FDEF}\u{FFFE}";
 enum Search {
     Similar { escape: char },
     Replaced,
+}
+
+/// `upper` and `lower`, one character for one. DataFusion's make `SS` of `ß`.
+#[derive(Debug, PartialEq, Eq, Hash)]
+enum Letters {
+    Upper,
+    Lower,
 }
 
 /// The function `pg_typeof`.
@@ -60,6 +67,19 @@ pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
         },
         _ => None,
     })
+}
+
+pub(super) fn correct_case(expr: &Expr, schema: &DFSchema) -> Option<Expr> {
+    let Expr::ScalarFunction(call) = expr else {
+        return None;
+    };
+    let letters = match call.name() {
+        "upper" => Letters::Upper,
+        "lower" => Letters::Lower,
+        _ => return None,
+    };
+    let is_text = matches!(&call.args[..], [text] if type_of(text, schema).is_string());
+    is_text.then(|| letters.call(call.args.clone(), DataType::Utf8))
 }
 
 /// `t` or `f`.
@@ -111,6 +131,36 @@ impl Kernel for Search {
         let texts = texts.as_string::<i32>().iter();
         let texts = texts.map(|text| text.map(convert).transpose());
         Ok(Arc::new(texts.collect::<Result<StringArray>>()?))
+    }
+}
+
+impl Letters {
+    fn convert(&self, letter: char) -> char {
+        match self {
+            Self::Upper if letter.to_uppercase().len() > 1 => letter,
+            Self::Upper => letter.to_uppercase().next().unwrap_or(letter),
+            Self::Lower => letter.to_lowercase().next().unwrap_or(letter),
+        }
+    }
+}
+
+impl Kernel for Letters {
+    fn name(&self) -> &str {
+        match self {
+            Self::Upper => "upper",
+            Self::Lower => "lower",
+        }
+    }
+
+    fn apply(&self, columns: &[ArrayRef], result: &DataType) -> Result<ArrayRef> {
+        let texts = cast(&columns[0], result)?;
+        let convert = |text: &str| match self {
+            Self::Upper if text.is_ascii() => text.to_ascii_uppercase(),
+            Self::Lower if text.is_ascii() => text.to_ascii_lowercase(),
+            _ => text.chars().map(|it| self.convert(it)).collect(),
+        };
+        let texts = texts.as_string::<i32>().iter().map(|it| it.map(convert));
+        Ok(Arc::new(texts.collect::<StringArray>()))
     }
 }
 

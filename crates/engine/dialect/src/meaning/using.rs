@@ -16,7 +16,7 @@ use mainstem_syntax::statement::{call, normal};
 use mainstem_syntax::walk;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kept {
+pub(super) enum Kept {
     Pairs,
     Left,
     Right,
@@ -111,7 +111,7 @@ fn merge_in(select: &mut Select, order: Option<&mut OrderBy>) -> Result<(), SqlE
     Ok(())
 }
 
-fn name_of(table: &TableFactor) -> Option<String> {
+pub(super) fn name_of(table: &TableFactor) -> Option<String> {
     let name = match table {
         TableFactor::Table {
             alias: Some(alias), ..
@@ -131,15 +131,15 @@ fn name_of(table: &TableFactor) -> Option<String> {
     Some(normal(name.clone()))
 }
 
-fn quoted(name: &str) -> Ident {
+pub(super) fn quoted(name: &str) -> Ident {
     Ident::with_quote('"', name)
 }
 
-fn column(table: &str, name: &str) -> Expr {
+pub(super) fn column(table: &str, name: &str) -> Expr {
     Expr::CompoundIdentifier(vec![quoted(table), quoted(name)])
 }
 
-fn parts(operator: &mut JoinOperator) -> Option<(Kept, &mut JoinConstraint)> {
+pub(super) fn parts(operator: &mut JoinOperator) -> Option<(Kept, &mut JoinConstraint)> {
     Some(match operator {
         JoinOperator::Join(on) | JoinOperator::Inner(on) => (Kept::Pairs, on),
         JoinOperator::Left(on) | JoinOperator::LeftOuter(on) => (Kept::Left, on),

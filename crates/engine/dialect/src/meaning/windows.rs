@@ -1,12 +1,12 @@
-//! The types of window functions.
+//! The types of window functions and of their frames.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::binary::comparison_coercion;
-use datafusion::logical_expr::{Expr, cast};
+use datafusion::logical_expr::{Expr, WindowFrameBound, WindowFrameUnits, cast};
 
 use super::coercion::{Role, TypeCoercion};
-use super::formula::scale_of;
+use super::formula::{PRECISION, scale_of};
 use super::rewrite::{Effect, type_of};
 
 /// A rank has no sign in DataFusion. So it can't become negative, and it turns into a DECIMAL beside a BIGINT.
@@ -37,4 +37,29 @@ pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
             call.params.args[0] = cast(value.clone(), both);
             Expr::WindowFunction(call)
         }))
+}
+
+/// DataFusion rounds the distance in `RANGE 0.15 PRECEDING` to the digits of the sorted value. So that value gets more.
+pub(super) fn correct_range(expr: &Expr, schema: &DFSchema) -> Option<Expr> {
+    let Expr::WindowFunction(call) = expr else {
+        return None;
+    };
+    let (frame, [sort]) = (&call.params.window_frame, &call.params.order_by[..]) else {
+        return None;
+    };
+    let digits = |bound: &WindowFrameBound| match bound {
+        WindowFrameBound::Preceding(it) | WindowFrameBound::Following(it) => {
+            i8::try_from(it.try_as_str()??.split_once('.')?.1.len()).ok()
+        }
+        WindowFrameBound::CurrentRow => None,
+    };
+    let needed = digits(&frame.start_bound).max(digits(&frame.end_bound))?;
+    let is_finer =
+        matches!(type_of(&sort.expr, schema), DataType::Decimal128(_, own) if own < needed);
+    (frame.units == WindowFrameUnits::Range && is_finer).then(|| {
+        let mut call = call.clone();
+        call.params.order_by[0].expr =
+            cast(sort.expr.clone(), DataType::Decimal128(PRECISION, needed));
+        Expr::WindowFunction(call)
+    })
 }

@@ -58,6 +58,40 @@ fn renamed(outer: &mut ast::Query) -> Option<&mut ast::Query> {
     }
 }
 
+/// True if a query may turn a value into text, or change the case of one.
+pub fn makes_text(query: &ast::Query) -> bool {
+    const FUNCTIONS: [&str; 7] = [
+        "concat",
+        "concat_ws",
+        "format",
+        "quote_literal",
+        "quote_nullable",
+        "upper",
+        "lower",
+    ];
+    let found = walk::expressions(query, |expr| {
+        let is_found = match expr {
+            ast::Expr::Cast { data_type, .. } => {
+                let name = data_type.to_string();
+                ["TEXT", "CHAR", "STRING"]
+                    .iter()
+                    .any(|it| name.contains(it))
+            }
+            ast::Expr::BinaryOp { op, .. } => *op == ast::BinaryOperator::StringConcat,
+            ast::Expr::Function(call) => {
+                FUNCTIONS.contains(&&*call.name.to_string().to_lowercase())
+            }
+            _ => false,
+        };
+        if is_found {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
+    });
+    found.is_break()
+}
+
 /// The last part of each name in the expressions of a query.
 pub fn named_columns(query: &ast::Query) -> BTreeSet<String> {
     let mut names = BTreeSet::new();

@@ -120,6 +120,44 @@ fn redirect(query: &mut Query, view: &str, other: &str) {
     let _ = walk::visit_mut(query, &mut Redirect(places, view, other));
 }
 
+/// Makes a query read subqueries in place of these names. The subqueries themselves stay as they are.
+pub fn substitute(query: &mut Query, subqueries: &[(&str, Box<Query>)]) {
+    struct Substitute<'a>(Vec<(Span, &'a str, &'a Query)>);
+    impl VisitorMut for Substitute<'_> {
+        type Break = ();
+
+        fn post_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+            if let TableFactor::Table { name, alias, .. } = factor
+                && let Some(last) = name.0.last().and_then(|it| it.as_ident())
+                && let Some((.., subquery)) =
+                    (self.0.iter()).find(|it| it.0 == name.span() && it.1 == normal(last.clone()))
+            {
+                let alias = alias.take().unwrap_or_else(|| TableAlias {
+                    explicit: true,
+                    name: last.clone(),
+                    columns: Vec::new(),
+                    at: None,
+                });
+                *factor = TableFactor::Derived {
+                    lateral: false,
+                    subquery: Box::new(Query::clone(subquery)),
+                    alias: Some(alias),
+                    sample: None,
+                };
+            }
+            ControlFlow::Continue(())
+        }
+    }
+    if subqueries.is_empty() {
+        return;
+    }
+    let places = uses(query).into_iter().filter_map(|used| {
+        let (name, subquery) = subqueries.iter().find(|it| it.0 == used.name)?;
+        Some((used.span, *name, &**subquery))
+    });
+    let _ = walk::visit_mut(query, &mut Substitute(places.collect()));
+}
+
 fn query_of(text: &str, number: u64) -> Result<Query, SqlError> {
     let parse = |dialect| {
         let mut input = Input::elsewhere(text, dialect, number)?;

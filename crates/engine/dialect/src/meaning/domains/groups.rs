@@ -16,6 +16,7 @@ use mainstem_rows::schema::{ColumnType, Domain};
 use mainstem_syntax::error::{SqlError, refusal};
 
 use super::comparisons::{Known, inherited};
+use super::distinct_lists::collect_keys;
 use super::keys::{self, Purpose};
 use super::numbers::Real;
 use super::texts::TextMap;
@@ -165,13 +166,17 @@ pub(super) fn call(expr: &mut Expr, parts: &[Known]) -> Result<Known> {
     };
     match expr {
         Expr::AggregateFunction(call) => {
+            let finish = if call.params.distinct {
+                collect_keys(call, parts.first().and_then(Known::domain))?
+            } else {
+                let first = parts.len() - call.params.order_by.len();
+                sort(&mut call.params.order_by, &parts[first..])?;
+                None
+            };
             let params = &mut call.params;
-            // With DISTINCT, DataFusion sorts only by the argument itself.
-            if !params.distinct {
-                let first = parts.len() - params.order_by.len();
-                sort(&mut params.order_by, &parts[first..])?;
-            }
-            arguments(call.func.name(), params.distinct, &mut params.args, parts)
+            let mut result = arguments(call.func.name(), params.distinct, &mut params.args, parts)?;
+            result.finish = result.finish.or(finish);
+            Ok(result)
         }
         Expr::WindowFunction(call) => {
             let params = &mut call.params;
