@@ -65,8 +65,8 @@ def test_views_and_a_sink_follow_a_database(request, node, postgres, eventually,
     server = request.getfixturevalue(kind)
     migrate(server, "; ".join(TABLES))
     postgres.sql("CREATE DATABASE copy")
-    warned = query(node, source(server, kind))[1]
-    assert re.search("audit: not captured, because the table has no (primary )?key", warned)
+    assert "not captured" not in query(node, source(server, kind))[1]
+    assert query(node, "SELECT * FROM shop.audit") == ([("no key",)], "")
     assert read(node, ROWS.format("shop.")) == (numbers(server.sql(ROWS.format(""))), "")
     assert read(node, "SELECT count(*), sum(amount) FROM shop.refunds") == ([(0, None)], "")
     node.sql(f"CREATE MATERIALIZED VIEW report AS {REPORT.format('shop.')}")
@@ -281,7 +281,6 @@ DIFFERENCES = {
         [
             'CREATE TABLE t (id int PRIMARY KEY, code char(4), name text COLLATE "en-x-icu", plain text COLLATE "C", lost numeric(5,2), twice int GENERATED ALWAYS AS (id * 2) STORED)',
             "INSERT INTO t VALUES (1, 'a', 'a', 'a', 'NaN'), (2, 'b', 'B', 'B', 1)",
-            "CREATE TABLE parent (id int PRIMARY KEY)",
         ],
         [
             ("SELECT count(*) FROM {}t WHERE code = 'a'", None),
@@ -294,7 +293,7 @@ DIFFERENCES = {
             ("SELECT count(DISTINCT name) FROM {}t", None),
             ("SELECT id FROM {}t ORDER BY plain LIMIT 1", None),
             ("SELECT count(lost) FROM {}t", "can't hold"),
-            ("SELECT * FROM {}t", "generated columns"),
+            ("SELECT sum(twice) FROM {}t", None),
         ],
     ),
     "mariadb": (
@@ -329,12 +328,6 @@ def test_a_query_equals_the_database_or_says_why_not(request, node, kind):
         assert (rows == [tuple(row) for row in server.sql(text.format(""))]) == (cause is None), text
         assert cause in warnings if cause else not warnings, text
     assert query(node, "SELECT count(*) FROM labels") == ([tuple(server.sql("SELECT count(DISTINCT code) FROM t")[0])], "")
-    if kind == "postgres":
-        assert query(node, "SELECT * FROM shop.parent") == ([], "")
-        server.sql("CREATE TABLE child () INHERITS (parent)")
-        wait("the warning", lambda: "inherit from" in query(node, "SELECT * FROM shop.parent")[1])
-        server.sql("DROP TABLE child")
-        wait("its end", lambda: not query(node, "SELECT * FROM shop.parent")[1])
 
 
 def test_the_template_keeps_its_report(node, postgres, eventually):

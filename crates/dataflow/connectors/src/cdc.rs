@@ -3,6 +3,7 @@
 pub mod descriptions;
 pub mod envelope;
 pub mod forms;
+pub mod hidden_key;
 pub mod incremental;
 pub mod limits;
 pub mod lost_values;

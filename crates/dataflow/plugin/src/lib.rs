@@ -27,7 +27,7 @@ pub use function::{Call, Caller, Function};
 pub use mainstem_security::Files;
 pub use options::{Config, OptionDef, OptionType, Properties};
 pub use print::{Effect, Heading, Keys, RowFingerprint, RowFingerprints};
-pub use record::{Header, Record, UnsentValues};
+pub use record::{CopyNumber, Header, Record, UnsentValues};
 pub use sink::{Commit, Origin, Partition, Position, RowReplacement, Sink};
 pub use source::{Batch, DriftKind, Source, SourceOffset, TopicDrift};
 pub use stages::{ConvertError, Converter, Part, Plugin, Predicate, Transform, is_called};

@@ -29,7 +29,7 @@ pub struct Record {
 }
 
 /// What the database has left out of a change event. The runtime takes it from the row's last version.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct UnsentValues {
     /// The key of the last version, if the change gives the row another.
     pub old_key: Option<Datum>,
@@ -39,4 +39,14 @@ pub struct UnsentValues {
     pub unchanged: Vec<usize>,
     /// True if a repair would write the row, even if its topic has no record of it.
     pub is_repairable: bool,
+    /// Set for a table without a key. The record's key and the last field of its row have a hash of the row, and still lack this number.
+    pub copy_number: Option<CopyNumber>,
+}
+
+/// Tells equal rows apart. Their numbers start at 1, and have no gap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CopyNumber {
+    /// The highest that the topic has.
+    Last,
+    Next,
 }

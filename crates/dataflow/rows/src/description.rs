@@ -4,6 +4,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::schema::ColumnType;
 
+/// The remark of a table whose last field is a key that the source has added.
+pub const HIDDEN_KEY: &str = "hidden_key";
+/// The start of the remark that names the topic of a table that inherits from this one.
+pub const HEIR: &str = "heir ";
+
 /// It is a remark in the description of its table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DescribedColumn {

@@ -19,12 +19,13 @@ pub const SOURCE: [(&str, &str); 8] = [
     ("file", "string"),
     ("pos", "int64"),
 ];
-/// The parameter of a text that stands for a value of this type of PostgreSQL.
+/// The parameter of a field that stands for a value of this type of PostgreSQL.
 pub const POSTGRES_TYPE: &str = "mainstem.postgres.type";
 
 const DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
 const PRECISION: &str = "connect.decimal.precision";
 const VARIABLE: &str = "io.debezium.data.VariableScaleDecimal";
+const MICRO_TIME: &str = "io.debezium.time.MicroTime";
 /// Each code with its type and its logical type. Topics have them, so none may change.
 const CODES: [(&str, &str, &str); 17] = [
     ("b", "boolean", ""),
@@ -37,7 +38,7 @@ const CODES: [(&str, &str, &str); 17] = [
     ("s", "string", ""),
     ("x", "bytes", ""),
     ("D", "int32", "io.debezium.time.Date"),
-    ("t", "int64", "io.debezium.time.MicroTime"),
+    ("t", "int64", MICRO_TIME),
     ("T", "int64", "io.debezium.time.MicroTimestamp"),
     ("M", "int64", "io.debezium.time.Timestamp"),
     ("Z", "string", "io.debezium.time.ZonedTimestamp"),
@@ -58,6 +59,9 @@ fn code(schema: &Value) -> Option<String> {
     );
     let parameter = |name: &str| schema["parameters"][name].as_str();
     if let Some(own) = parameter(POSTGRES_TYPE) {
+        if (name, own) == (MICRO_TIME, "INTERVAL") {
+            return Some("H".to_owned());
+        }
         return Some(format!(
             "c{}",
             own.strip_prefix("CHARACTER(")?.strip_suffix(')')?
@@ -88,6 +92,9 @@ fn of_code(code: &str) -> Option<Value> {
         }
         ("c", length) => {
             json!({"type": "string", "parameters": {POSTGRES_TYPE: format!("CHARACTER({length})")}})
+        }
+        ("H", "") => {
+            json!({"type": "int64", "name": MICRO_TIME, "parameters": {POSTGRES_TYPE: "INTERVAL"}})
         }
         ("n", "") => json!({"type": "struct", "name": VARIABLE, "fields": [
             {"type": "int32", "field": "scale"}, {"type": "bytes", "field": "value"}

@@ -2,6 +2,7 @@
 
 pub(crate) mod disorder;
 pub(crate) mod function;
+mod inheritance;
 pub(crate) mod kept_state;
 pub(crate) mod plain_view;
 pub(crate) mod proposal;
@@ -69,7 +70,8 @@ impl Draft<'_> {
         (options, edition): (WithOptions, Edition),
         may_store: &dyn Fn(&str) -> bool,
     ) -> Result<(Definition, Query), SqlError> {
-        let expansion = self.catalog.expand(&mut query)?.expansion;
+        let mut expansion = self.catalog.expand(&mut query)?.expansion;
+        expansion.heirs = self.catalog.inherit(&mut query)?;
         let mut view = View::new(name, query, options, self.catalog.topics())?;
         view.edition = edition;
         view.adopt(&self.conventions)?;
@@ -130,11 +132,12 @@ impl Draft<'_> {
     ) -> Result<(Definition, Query), SqlError> {
         let result = self.rows(into)?;
         let Expanded {
-            expansion,
+            mut expansion,
             services,
         } = self
             .catalog
             .expand_with(&mut query, &self.catalog.functions())?;
+        expansion.heirs = self.catalog.inherit(&mut query)?;
         let mut view = View::insert(
             name,
             into,

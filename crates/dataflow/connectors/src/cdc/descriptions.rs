@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mainstem_plugin::{Datum, DriftKind, Field, Kind, Record, Schema, TopicDrift, Value};
+use mainstem_rows::description::HIDDEN_KEY;
 
 use super::lost_values::text;
 use super::rules::Rules;
@@ -35,7 +36,8 @@ impl TableDescriptions {
         let field = |name, schema: &Schema| Field::new(name, schema.clone().optional());
         let fields = vec![field("key", &shape.key), field("row", &shape.row)];
         let mut schema = Schema::new(Kind::Struct(fields));
-        for remark in remarks {
+        let hidden = shape.has_hidden_key().then(|| HIDDEN_KEY.to_owned());
+        for remark in remarks.into_iter().chain(hidden) {
             schema.parameters.push((remark, String::new()));
         }
         match self.sent.insert(shape.topic.clone(), schema.clone()) {

@@ -96,7 +96,7 @@ pub const DEFAULT_SCHEMA: OptionDef = OptionDef::optional(
 pub const TABLES_TOPIC: OptionDef = OptionDef::optional(
     "tables.topic",
     String,
-    "A compacted topic that lists each table's columns. If set, empty tables get a topic too, and tables without a key are skipped. Debezium doesn't have this option.",
+    "A compacted topic that lists each table's columns. If set, empty tables get a topic too, and tables without a key get a hidden one. Debezium doesn't have this option.",
 );
 pub const HEARTBEAT_INTERVAL: OptionDef = OptionDef::new(
     "heartbeat.interval.ms",

@@ -4,12 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_convert::java::whole_match;
-use mainstem_plugin::{Config, InvalidOption};
+use mainstem_plugin::{Config, InvalidOption, SourceOffset};
 use mainstem_sinks::POSITION_TABLES;
 use regex::Regex;
 
+use super::hidden_key::HiddenKeys;
 use super::lost_values::LostValues;
 use super::options::{ABANDONED, DEFAULT_SCHEMA, SIGNAL_TABLE, TABLES_TOPIC, UNSUPPORTED};
+use super::pieces::Unreadable;
 use super::topics::Topics;
 
 pub const TABLE_LIST: &str = "table.include.list";
@@ -33,6 +35,7 @@ pub struct Rules {
     pub tables_topic: Option<Arc<str>>,
     pub lost_values: LostValues,
     pub topics: Topics,
+    pub hidden_keys: HiddenKeys,
 }
 
 /// An include list or an exclude list.
@@ -66,7 +69,26 @@ impl Rules {
             lost_values: LostValues::new(tables_topic.clone()),
             tables_topic,
             topics: Topics::default(),
+            hidden_keys: HiddenKeys::default(),
         })
+    }
+
+    /// Reads the names and the kinds of keys that the task has given to topics.
+    pub fn load_topics(&self, offsets: &[SourceOffset]) -> Result<(), Unreadable> {
+        self.topics.load(offsets)?;
+        self.hidden_keys.load(offsets)
+    }
+
+    /// What has changed in those since the last call.
+    pub fn take_topic_offsets(&self) -> Vec<SourceOffset> {
+        [self.topics.take_offsets(), self.hidden_keys.take_offsets()].concat()
+    }
+
+    /// Lets new topics get [hidden keys](super::hidden_key). Those need a topic with the last version of each row, as the source returns it.
+    pub fn hide_keys_beside(&self, existing: impl IntoIterator<Item = String>) {
+        if self.tables_topic.is_some() && self.config.with_prefix("transforms").is_empty() {
+            self.hidden_keys.assign_beside(existing);
+        }
     }
 
     /// The signal table is streamed with all its columns, whatever the lists say.

@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mainstem_plugin::{Datum, Field, Header, Kind, Record, Schema, Value};
+use mainstem_plugin::{
+    CopyNumber, Datum, Field, Header, Kind, Record, Schema, UnsentValues, Value,
+};
 
 use super::envelope::{self, Envelope};
+use super::hidden_key::{self, CopyCounter, RowHash};
 use super::lost_values::LostValues;
 use super::rules::Rules;
 
@@ -18,6 +21,8 @@ pub struct Shape {
     has_tombstones: bool,
     needs_key: bool,
     lost_values: LostValues,
+    /// Set if its key is [hidden](hidden_key). That is the last field of its rows.
+    copies: Option<CopyCounter>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -35,11 +40,19 @@ impl Shape {
         rules: &Rules,
         (schema, table): (&str, &str),
         source: &Arc<Schema>,
-        key: Vec<Field>,
-        row: Vec<Field>,
+        mut key: Vec<Field>,
+        mut row: Vec<Field>,
     ) -> Result<Self, SharedField> {
         let topic = rules.topic(schema, table);
         let namespace = rules.namespace(&topic);
+        let copies = (rules.hidden_keys.contains(&topic)).then(CopyCounter::default);
+        if copies.is_some() {
+            key = vec![envelope::required(
+                &hidden_key::name_beside(&row),
+                Kind::String,
+            )];
+            row.extend(key.clone());
+        }
         let named = |name: &str, mut fields: Vec<Field>| {
             let mut seen = BTreeMap::new();
             for field in &mut fields {
@@ -65,7 +78,17 @@ impl Shape {
             has_tombstones: rules.has_tombstones,
             needs_key: rules.tables_topic.is_some(),
             lost_values: rules.lost_values.clone(),
+            copies,
         })
+    }
+
+    pub fn has_hidden_key(&self) -> bool {
+        self.copies.is_some()
+    }
+
+    /// Call it between two scans of the table, because each numbers equal rows from 1.
+    pub fn forget_copies(&mut self) {
+        self.copies.as_mut().map(std::mem::take);
     }
 
     /// The schema of a field of its rows.
@@ -89,7 +112,8 @@ impl Shape {
     }
 
     /// The `before` or `after` of an envelope.
-    pub fn row(&mut self, values: Vec<Value>) -> Value {
+    pub fn row(&mut self, mut values: Vec<Value>) -> Value {
+        values.extend(self.has_hidden_key().then(|| "".into()));
         if allow_nulls(&mut self.row, &values) {
             let name = self.envelope.name.as_deref().unwrap_or_default();
             self.envelope = envelope::schema(name, &self.row, &self.source);
@@ -99,15 +123,78 @@ impl Shape {
 
     /// Appends the record of an event and, after a delete, its tombstone.
     pub fn emit(
+        &mut self,
+        key: Datum,
+        event: Envelope,
+        header: Option<Header>,
+        records: &mut Vec<Record>,
+    ) {
+        if self.has_hidden_key() && event.operation != 't' {
+            self.emit_copies(event, records);
+        } else if !(self.needs_key && self.key.fields().is_empty()) {
+            self.append(key, event, header, records);
+        }
+    }
+
+    /// The key depends on all values, so an update is a delete and a create.
+    fn emit_copies(&mut self, event: Envelope, records: &mut Vec<Record>) {
+        let hashed = |row: Value| match row {
+            Value::Struct(values) => {
+                let own = &values[..values.len() - 1];
+                Some((RowHash::of(self.row.fields(), own), values))
+            }
+            _ => None,
+        };
+        let (old, new) = (hashed(event.before), hashed(event.after));
+        if old.as_ref().map(|it| it.0) == new.as_ref().map(|it| it.0) {
+            return;
+        }
+        let added = if event.operation == 'r' { 'r' } else { 'c' };
+        for (operation, row) in [('d', old), (added, new)] {
+            let Some((hash, mut values)) = row else {
+                continue;
+            };
+            let key = Value::String(match (operation, &mut self.copies) {
+                ('r', Some(copies)) => copies.next_key(hash),
+                _ => hash.prefix(),
+            });
+            values.pop();
+            values.push(key.clone());
+            let (before, after, numbers): (_, _, &[_]) = match operation {
+                // After the delete, the next number is the one that its tombstone needs.
+                'd' => (
+                    Value::Struct(values),
+                    Value::Null,
+                    &[CopyNumber::Last, CopyNumber::Next],
+                ),
+                'c' => (Value::Null, Value::Struct(values), &[CopyNumber::Next]),
+                _ => (Value::Null, Value::Struct(values), &[]),
+            };
+            let part = Envelope {
+                before,
+                after,
+                source: event.source.clone(),
+                operation,
+                unix_micros: event.unix_micros,
+            };
+            let (first, key) = (records.len(), self.key(vec![key]));
+            self.append(key, part, None, records);
+            for (record, number) in records[first..].iter_mut().zip(numbers) {
+                record.unsent = Some(Box::new(UnsentValues {
+                    copy_number: Some(*number),
+                    ..UnsentValues::default()
+                }));
+            }
+        }
+    }
+
+    fn append(
         &self,
         key: Datum,
         event: Envelope,
         header: Option<Header>,
         records: &mut Vec<Record>,
     ) {
-        if self.needs_key && self.key.fields().is_empty() {
-            return;
-        }
         let mut record = Record {
             topic: self.topic.clone(),
             key,

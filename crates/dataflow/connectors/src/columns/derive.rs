@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow_schema::{DataType, Field, FieldRef, Fields, SchemaRef, TimeUnit};
 use mainstem_plugin::{Datum, Kind, Schema, Value};
+use mainstem_schema::compact::POSTGRES_TYPE;
 use mainstem_sinks::is_promotion;
 use mainstem_stdx::float::parse_exact;
 
@@ -150,6 +151,8 @@ fn declared(schema: &Schema, depth: usize) -> DataType {
         (meaning, _) if meaning.is_finer_than_columns(Some(schema)) => DataType::Int64,
         (LogicalType::BigDecimal | LogicalType::Period | LogicalType::Uuid, _) => DataType::Utf8,
         (LogicalType::Date, _) => DataType::Date32,
+        // No file has a time beyond a day.
+        (LogicalType::Time(_), _) if schema.parameter(POSTGRES_TYPE).is_some() => DataType::Utf8,
         (LogicalType::Time(_), _) => DataType::Time64(TimeUnit::Microsecond),
         (LogicalType::ZonedTimestamp, _) => instant(),
         (LogicalType::Timestamp(_), _) if is_instant(schema) => instant(),

@@ -54,6 +54,9 @@ pub(super) fn column_type(dialect: DatabaseDialect, typed: Typed<'_>) -> Option<
         (meaning @ LogicalType::Timestamp(_), _) if !meaning.own_types(typed.schema).is_empty() => {
             return usual();
         }
+        (LogicalType::Time(_), _) if postgres_type(typed).is_some() => {
+            return dialect.column_type(&DataType::Time64(TimeUnit::Microsecond));
+        }
         (LogicalType::Uuid, _) => "UUID",
         (LogicalType::ZonedTime, _) => "TIMETZ",
         (LogicalType::Timestamp(_), _) => {

@@ -10,9 +10,12 @@ use mainstem_plugin::{
 use super::changes::{Changes, Tables};
 use super::chunks::{ChunkState, Chunks};
 use super::ddl::{TableId, quote};
-use super::error::code;
+use super::error::{CaptureError, code};
 use super::history::History;
+use super::lock_watch::LockWatch;
 use super::position::{Point, Position};
+use super::provenance::Provenance;
+use super::scan::Scan;
 use super::server::Server;
 use super::session::{Login, Session};
 use super::settings::Settings;
@@ -36,6 +39,8 @@ struct Reading {
     /// The index of the table that is being read, its rest, and the size of its next chunk.
     current: usize,
     cursor: Option<Cursor>,
+    /// The running query of a table with a hidden key.
+    whole: Option<(Scan, LockWatch)>,
     rows: usize,
     /// The end of the binlog after the last scan.
     end: Point,
@@ -46,7 +51,7 @@ pub(super) async fn open(
     connector: &'static str,
 ) -> Result<Box<dyn Captured>, Error> {
     let settings = Settings::new(&context.config, connector)?;
-    (settings.rules.topics.load(&context.source_offsets)).map_err(Error::fatal)?;
+    (settings.rules.load_topics(&context.source_offsets)).map_err(Error::fatal)?;
     let login = settings.login(&context.files)?;
     let mut session = Session::open(&login).await?;
     let server = Server::inspect(&mut session, &settings).await?;
@@ -69,6 +74,7 @@ pub(super) async fn open(
             .tables
             .get(&id)
             .is_some_and(|it| !it.key().is_empty())
+            || settings.rules.hidden_keys.contains(&topic)
         {
             true => tables.push((id, topic)),
             false => {
@@ -92,6 +98,7 @@ pub(super) async fn open(
         unchecked,
         current: 0,
         cursor: None,
+        whole: None,
         rows: CHUNK_ROWS_FIRST,
     }))
 }
@@ -148,11 +155,50 @@ async fn hidden(session: &mut Session, settings: &Settings) -> Result<Unchecked,
 }
 
 impl Reading {
+    /// Only one query can count equal rows, so it gives way to migrations as a snapshot does.
+    async fn next_of_whole(&mut self, id: &TableId) -> Result<Vec<Record>, CaptureError> {
+        let now = Timestamp::now().as_microsecond();
+        let (history, tables) = (&mut self.history, &mut self.converters);
+        let mut changes = Changes::new(&self.settings, &self.server, history, tables, now);
+        let (mut scan, watch) = if let Some(running) = self.whole.take() {
+            running
+        } else {
+            changes.forget_copies(id);
+            let mut session = Session::open(&self.login).await?;
+            session
+                .execute("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+                .await?;
+            let watch = LockWatch::start(&mut session, &[id]).await?;
+            let query = format!("SELECT {} FROM {}", changes.select_list(id)?, id.quoted());
+            (Scan::start(session, &query), watch)
+        };
+        let chunk = scan.next_chunk().await;
+        let chunk = chunk.map_err(|error| watch.check().err().unwrap_or(error))?;
+        let at = Provenance {
+            unix_micros: now,
+            snapshot: Some("true"),
+            file: &self.end.file,
+            pos: self.end.pos,
+            ..Provenance::default()
+        };
+        changes.read(id, chunk.rows.into_iter().map(|row| (row, at)))?;
+        if chunk.session.is_some() {
+            changes.forget_copies(id);
+            self.current += 1;
+        } else {
+            self.whole = Some((scan, watch));
+        }
+        Ok(changes.records)
+    }
+
     async fn next_rows(&mut self) -> Result<Option<Vec<Record>>, Error> {
         let Some((id, topic)) = self.tables.get(self.current) else {
             (self.current, self.end) = (0, self.server.point(&mut self.session).await?);
             return Ok(None);
         };
+        if self.settings.rules.hidden_keys.contains(topic) {
+            return Ok(Some(self.next_of_whole(&id.clone()).await?));
+        }
         let copy = TableCopy {
             table: id.to_string(),
             filter: None,

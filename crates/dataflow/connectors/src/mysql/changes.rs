@@ -136,6 +136,7 @@ impl<'a> Changes<'a> {
             warning: None,
         };
         self.announce(&change, create, at);
+        self.forget_copies(id);
         let had_rows = self.history.restart(id);
         let is_consistent = self.settings.rules.config.text("snapshot.locking.mode") == "extended"
             || ["\n) ENGINE=InnoDB", "\n) ENGINE=ROCKSDB"]
@@ -164,6 +165,13 @@ impl<'a> Changes<'a> {
             self.history.drift(id, Drift::rows("it was copied again, and skipped.operations leaves out the truncate event before that"));
         }
         Ok(())
+    }
+
+    /// See [`crate::cdc::shape::Shape::forget_copies`].
+    pub fn forget_copies(&mut self, id: &TableId) {
+        if let Some(table) = self.tables.by_id.get_mut(id) {
+            table.shape.forget_copies();
+        }
     }
 
     pub fn select_list(&mut self, id: &TableId) -> Result<String> {

@@ -151,6 +151,12 @@ pub const OPTIONS: &[OptionDef] = &[
         "The form of dates and times. `connect` uses Kafka Connect's types, which drop microseconds.",
     ),
     OptionDef::new(
+        "types.mode",
+        Choice(&["debezium", "exact"]),
+        "debezium",
+        "With `exact`, the schema of a `TIME` tells Mainstem's sinks that it can exceed a day.",
+    ),
+    OptionDef::new(
         "enable.time.adjuster",
         Boolean,
         "false",

@@ -167,6 +167,34 @@ impl History {
             .collect()
     }
 
+    /// Lets tables without a key get a hidden one. Release 0.5 has followed such tables without their rows, so a repair adds those.
+    pub fn hide_keys(&mut self, settings: &Settings) {
+        let rules = &settings.rules;
+        let topic = |id: &TableId| rules.topic(&id.database, &id.name);
+        let (keyless, keyed): (Vec<_>, Vec<_>) = self.streamed().cloned().partition(|id| {
+            let (name, definition) = (id.to_string(), self.catalog.tables.get(id));
+            definition.is_some_and(|it| it.key().is_empty())
+                && !rules.has_custom_key(&name)
+                && (self.head.drifts.0.get(&name)).is_none_or(|it| it.kind != DriftKind::Key)
+        });
+        rules.hide_keys_beside(keyed.iter().chain(&self.head.abandoned).map(topic));
+        for id in keyless {
+            if rules.hidden_keys.assign(&topic(&id), false) {
+                self.drift(id, Drift::rows("it wasn't captured so far"));
+            }
+        }
+    }
+
+    /// Notes that a change has missed its row in this topic.
+    pub fn note_incomplete(&mut self, settings: &Settings, topic: &str) {
+        let mut all = self.streamed();
+        let found = all.find(|id| settings.rules.topic(&id.database, &id.name) == topic);
+        drop(all);
+        if let Some(id) = found.cloned() {
+            self.drift(id, Drift::rows("its topic lacked a row that was deleted"));
+        }
+    }
+
     pub fn follow(&mut self, id: &TableId) {
         self.progress.take_if(|progress| progress.table == *id);
         self.followed.insert(id.clone());
@@ -245,8 +273,17 @@ impl History {
         }
         if self.streams(id) {
             self.unverified.insert(id.clone());
-            if let Some(drift) = &change.warning {
-                self.drift(id, drift.clone());
+            let topic = || settings.rules.topic(&id.database, &id.name);
+            match &change.warning {
+                // The statement may have changed columns too.
+                Some(drift)
+                    if drift.kind == DriftKind::Key
+                        && settings.rules.hidden_keys.allows(&topic()) =>
+                {
+                    self.drift(id, Drift::columns("the columns of its key have changed"));
+                }
+                Some(drift) => self.drift(id, drift.clone()),
+                None => {}
             }
         }
     }

@@ -251,6 +251,7 @@ impl Snapshot {
         });
         changes.read(&plan.id, rows)?;
         if is_last {
+            changes.forget_copies(&plan.id);
             changes.history.follow(&plan.id);
             (self.session, self.scan, self.place) =
                 (chunk.session, None, "first_in_data_collection");
@@ -284,7 +285,13 @@ async fn plan(
                 .await
                 .map_err(if_dropped)?
                 .is_empty();
-        let cursor = match settings.copies(&id) && !settings.rules.has_custom_key(&id.to_string()) {
+        let rules = &settings.rules;
+        let has_own_key = !rules.has_custom_key(&id.to_string())
+            && (rules.hidden_keys.is_empty()
+                || !rules
+                    .hidden_keys
+                    .contains(&rules.topic(&id.database, &id.name)));
+        let cursor = match settings.copies(&id) && has_own_key {
             true => Cursor::of(session, &id).await?,
             false => None,
         };

@@ -115,7 +115,7 @@ impl Capture {
     }
 
     async fn resume(&mut self, offsets: &[SourceOffset]) -> Result<()> {
-        self.settings.rules.topics.load(offsets)?;
+        self.settings.rules.load_topics(offsets)?;
         let stored = offsets
             .iter()
             .find(|stored| stored.partition == partition(&self.settings));
@@ -125,6 +125,7 @@ impl Capture {
             .flatten()
         else {
             self.settings.rules.topics.assign_beside(Vec::new());
+            self.history.hide_keys(&self.settings);
             return self.start_over().await;
         };
         self.position = position;
@@ -158,6 +159,7 @@ impl Capture {
         }
         (settings.rules.topics).assign_beside(history.topics(settings));
         history.abandon_if(|id| !settings.captures(id));
+        history.hide_keys(settings);
         history.unverified = history.streamed().cloned().collect();
         self.attach().await
     }
@@ -267,16 +269,8 @@ impl Capture {
             Box::pin(self.describe(&mut batch.records)).await?;
         }
         self.settings.rules.lost_values.move_to(&mut batch.records);
-        batch.offsets = self.history.take_offsets(&self.settings.rules.prefix);
-        if !batch.offsets.is_empty() {
-            let drift = self.history.warning(&self.settings);
-            if let Some(text) = drift.as_ref().filter(|_| drift != self.drift) {
-                tracing::warn!("{text}");
-            }
-            self.drift = drift;
-            self.drifted = self.history.drifts(&self.settings);
-        }
-        (batch.offsets).extend(self.settings.rules.topics.take_offsets());
+        batch.offsets = self.history_offsets();
+        (batch.offsets).extend(self.settings.rules.take_topic_offsets());
         if self.origin.is_due(&self.settings.rules) {
             batch.offsets.extend(self.origin_offsets().await?);
         }
@@ -288,6 +282,19 @@ impl Capture {
             self.reported = Some(self.position.clone());
         }
         Ok(batch)
+    }
+
+    fn history_offsets(&mut self) -> Vec<SourceOffset> {
+        let offsets = self.history.take_offsets(&self.settings.rules.prefix);
+        if !offsets.is_empty() {
+            let drift = self.history.warning(&self.settings);
+            if let Some(text) = drift.as_ref().filter(|_| drift != self.drift) {
+                tracing::warn!("{text}");
+            }
+            self.drift = drift;
+            self.drifted = self.history.drifts(&self.settings);
+        }
+        offsets
     }
 
     async fn origin_offsets(&mut self) -> Result<Vec<SourceOffset>> {
@@ -311,8 +318,9 @@ impl Capture {
         let (settings, catalog) = (&self.settings, &self.history.catalog);
         let mut keyless = Vec::new();
         for (id, definition) in catalog.tables.iter().filter(|it| settings.captures(it.0)) {
-            keyless.extend(definition.key().is_empty().then(|| id.to_string()));
             let table = self.tables.get(settings, catalog, id)?;
+            let has_key = table.shape.has_hidden_key() || !definition.key().is_empty();
+            keyless.extend((!has_key).then(|| id.to_string()));
             let remark = |column: &ColumnDef| {
                 let collation = collations.get(&(id.to_string(), column.name.clone()));
                 let field = table.shape.field(&column.name)?;
@@ -488,6 +496,11 @@ impl Source for Capture {
         &self.drifted
     }
 
+    fn note_incomplete(&mut self, topic: &str) -> Vec<SourceOffset> {
+        self.history.note_incomplete(&self.settings, topic);
+        self.history_offsets()
+    }
+
     fn end_drifts(&mut self, topics: &[String]) {
         self.history.end_drifts(&self.settings, topics);
     }
@@ -499,7 +512,7 @@ impl Source for Capture {
         }
         let mut findings = self.audit.warnings(&self.settings);
         findings.extend(self.keyless.iter().filter(|it| !it.is_empty()).map(|names| {
-            format!("{}: not captured, because the table has no primary key. Add one, or name the table in table.exclude.list", list(names))
+            format!("{}: not captured, because the table has lost its key, or the source has transforms. Add a primary key, or name the table in table.exclude.list", list(names))
         }));
         let is_idle = self.snapshot.is_none()
             && self.keyless.is_none()

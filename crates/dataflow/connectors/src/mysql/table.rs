@@ -94,6 +94,12 @@ impl Table {
             Some(key) if key.is_empty() => return Err(TableError::NoKeyColumn(id.clone())),
             key => key.unwrap_or_else(|| definition.key()),
         };
+        let topic = rules.topic(&id.database, &id.name);
+        rules.hidden_keys.assign(&topic, !key.is_empty());
+        let key = match rules.hidden_keys.contains(&topic) {
+            true => Vec::new(),
+            false => key,
+        };
         let columns = Vec::from_iter(definition.columns.iter().enumerate().map(|(at, column)| {
             let mapping = Mapping::new(config, column);
             let is_in_value = rules.captures_column(&name, &column.name);

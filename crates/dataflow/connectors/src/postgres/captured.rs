@@ -3,19 +3,22 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use jiff::Timestamp;
 use mainstem_plugin::{
     BadRecord, Captured, Context, Error, Pending, Record, RowFingerprint, SourceOffset, Unchecked,
 };
 use pgwire_replication::Lsn;
+use tokio::time::Instant;
 
 use super::catalog::{self, TableEntry, TableName};
 use super::error::Result;
 use super::events::Events;
+use super::lock_watch::LockWatch;
 use super::pgoutput::data_row;
 use super::position::{Copied, Position, parse_lsn};
 use super::provenance::Provenance;
-use super::session::Session;
+use super::session::{DATA_ROW, Login, READY, Session};
 use super::settings::Settings;
 use super::snapshot::Scan;
 use crate::cdc::limits::{CHUNK_BYTES_MAX, CHUNK_ROWS_FIRST, CHUNK_TIMEOUT, SCAN_ROWS_MAX};
@@ -24,7 +27,10 @@ use crate::cdc::rules::{TABLE_LIST, is_plain_name};
 
 struct Tables {
     settings: Settings,
+    login: Login,
     session: Session,
+    /// The running query of a table with a hidden key.
+    whole: Option<(Session, LockWatch)>,
     printing: Printing,
     scans: Vec<Scan>,
     unchecked: Unchecked,
@@ -38,8 +44,9 @@ struct Tables {
 
 pub(super) async fn open(context: Context) -> Result<Box<dyn Captured>, Error> {
     let settings = Settings::new(&context.config)?;
-    (settings.topics.load(&context.source_offsets)).map_err(Error::fatal)?;
-    let mut session = Session::for_queries(&settings.login(&context.files)?).await?;
+    (settings.load_topics(&context.source_offsets)).map_err(Error::fatal)?;
+    let login = settings.login(&context.files)?;
+    let mut session = Session::for_queries(&login).await?;
     let millis = CHUNK_TIMEOUT.as_millis();
     session
         .execute(&format!(
@@ -55,7 +62,7 @@ pub(super) async fn open(context: Context) -> Result<Box<dyn Captured>, Error> {
             continue;
         } else if entry.is_captured(&settings) {
             let scan = Scan::new(&mut session, &settings, entry, &Copied::default()).await?;
-            match scan.order.is_empty() {
+            match scan.order.is_empty() && !scan.table.shape.has_hidden_key() {
                 true => drop(unchecked.insert(
                     topic,
                     "its record key isn't the table's primary key".to_owned(),
@@ -69,7 +76,9 @@ pub(super) async fn open(context: Context) -> Result<Box<dyn Captured>, Error> {
     Ok(Box::new(Tables {
         printing: Printing::new(&context.config, settings.has_tombstones),
         settings,
+        login,
         session,
+        whole: None,
         scans,
         unchecked,
         current: 0,
@@ -129,11 +138,9 @@ fn absent(settings: &Settings, entries: &[TableEntry], unlogged: &[TableName]) -
 }
 
 impl Tables {
-    async fn next_rows(&mut self) -> Result<Option<Vec<Record>>> {
-        let Some(scan) = self.scans.get_mut(self.current) else {
-            (self.current, self.end) = (0, catalog::wal_end(&mut self.session).await?);
-            return Ok(None);
-        };
+    /// The next rows in the order of their key, and whether more follow.
+    async fn next_range(&mut self) -> Result<(Vec<Bytes>, bool)> {
+        let scan = &self.scans[self.current];
         let key = scan.key();
         let range = self
             .last
@@ -146,6 +153,63 @@ impl Tables {
             self.rows
         );
         let (rows, is_cut) = self.session.rows(&sql, CHUNK_BYTES_MAX).await?;
+        (self.last, self.rows) = match rows.last().filter(|_| is_cut || rows.len() == self.rows) {
+            Some(row) => (
+                Some(scan.table.key_texts(&data_row(row)?)),
+                SCAN_ROWS_MAX.min(2 * rows.len()),
+            ),
+            None => (None, CHUNK_ROWS_FIRST),
+        };
+        Ok((rows, self.last.is_some()))
+    }
+
+    /// The same without a key. Only one query can count equal rows, so it gives way to migrations as a snapshot does.
+    async fn next_of_whole(&mut self) -> Result<(Vec<Bytes>, bool)> {
+        let (mut session, mut watch) = if let Some(running) = self.whole.take() {
+            running
+        } else {
+            let (scan, mut session) = (
+                &mut self.scans[self.current],
+                Session::for_queries(&self.login).await?,
+            );
+            scan.table.shape.forget_copies();
+            session.execute("BEGIN READ ONLY").await?;
+            let watch = LockWatch::start(&self.login, &mut session).await?;
+            session
+                .send(&format!("{}; ROLLBACK", scan.select()))
+                .await?;
+            (session, watch)
+        };
+        let (mut rows, mut bytes, deadline) = (Vec::new(), 0, Instant::now() + CHUNK_TIMEOUT);
+        while rows.len() < SCAN_ROWS_MAX && bytes < CHUNK_BYTES_MAX {
+            let message = match session.next_before(deadline).await {
+                Ok(Some(message)) => message,
+                Ok(None) => break,
+                Err(error) => return Err(watch.check().await.err().unwrap_or(error)),
+            };
+            match message.tag {
+                DATA_ROW => {
+                    bytes += message.payload.len();
+                    rows.push(message.payload);
+                }
+                READY => return Ok((rows, false)),
+                _ => {}
+            }
+        }
+        self.whole = Some((session, watch));
+        Ok((rows, true))
+    }
+
+    async fn next_rows(&mut self) -> Result<Option<Vec<Record>>> {
+        let (rows, has_more) = match self.scans.get(self.current) {
+            Some(scan) if scan.table.shape.has_hidden_key() => self.next_of_whole().await?,
+            Some(_) => self.next_range().await?,
+            None => {
+                (self.current, self.end) = (0, catalog::wal_end(&mut self.session).await?);
+                return Ok(None);
+            }
+        };
+        let scan = &mut self.scans[self.current];
         let mut events = Events::new(&self.settings);
         events.unix_micros = Timestamp::now().as_microsecond();
         let at = Provenance {
@@ -156,16 +220,9 @@ impl Tables {
         for row in &rows {
             events.read(&mut scan.table, &at, &data_row(row)?)?;
         }
-        match rows.last().filter(|_| is_cut || rows.len() == self.rows) {
-            Some(row) => {
-                (self.last, self.rows) = (
-                    Some(scan.table.key_texts(&data_row(row)?)),
-                    SCAN_ROWS_MAX.min(2 * rows.len()),
-                );
-            }
-            None => {
-                (self.last, self.rows, self.current) = (None, CHUNK_ROWS_FIRST, self.current + 1);
-            }
+        if !has_more {
+            scan.table.shape.forget_copies();
+            self.current += 1;
         }
         Ok(Some(events.records))
     }

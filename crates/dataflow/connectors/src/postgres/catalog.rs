@@ -25,8 +25,8 @@ pub struct TableEntry {
     pub identity: char,
     /// The table of which this one is a partition.
     pub parent: Option<u32>,
-    /// True if other tables name it in `INHERITS`.
-    pub is_inherited: bool,
+    /// The tables that inherit from it, also through others.
+    pub heirs: Vec<TableName>,
     /// The generated columns, which the stream may lack.
     pub computed: Vec<String>,
     /// The indexes that can be a replica identity.
@@ -205,9 +205,34 @@ impl TableEntry {
         })
     }
 
-    /// True if the options need a key, and the table has none.
+    /// True if the options need a key, and the table can have none.
     pub fn lacks_key(&self, settings: &Settings) -> bool {
-        settings.tables_topic.is_some() && self.key().is_none()
+        settings.tables_topic.is_some() && self.key().is_none() && !self.has_hidden_key(settings)
+    }
+
+    /// True if the stream can have all columns of its key.
+    fn has_sent_key(&self) -> bool {
+        let is_sent = |it: &String| !self.computed.contains(it) || self.generated.contains_key(it);
+        self.key().is_some_and(|it| it.columns.iter().all(is_sent))
+    }
+
+    /// True if its topic has a [hidden key](crate::cdc::hidden_key), or will get one. A partitioned table gets none, because the
+    /// application's updates would fail in each new partition, until that has a full identity.
+    pub fn has_hidden_key(&self, settings: &Settings) -> bool {
+        let (keys, is_new) = (
+            &settings.hidden_keys,
+            !self.has_sent_key() && !settings.has_custom_key(&self.full_name()),
+        );
+        if !settings.owns_publication()
+            || (keys.is_empty() && !is_new)
+            || self.is_partitioned
+            || self.is_partition
+            || !self.is_chosen(settings)
+        {
+            return false;
+        }
+        let topic = settings.topic(&self.schema, &self.name);
+        keys.contains(&topic) || (is_new && keys.allows(&topic))
     }
 
     /// True if the stream has this column. Before version 18 it has no generated ones, even if the catalog lists them as published.
@@ -284,7 +309,11 @@ pub async fn tables(
              EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')
                  OR EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_namespace'::regclass AND objid = n.oid AND deptype = 'e') AS is_of_extension,
              (SELECT inhparent::int8 FROM pg_inherits WHERE inhrelid = c.oid AND c.relispartition) AS parent,
-             relkind = 'r' AND relhassubclass AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid) AS is_inherited,
+             CASE WHEN relkind = 'r' AND relhassubclass THEN ARRAY(
+                 WITH RECURSIVE below (heir) AS (SELECT c.oid UNION SELECT inhrelid FROM pg_inherits JOIN below ON inhparent = heir)
+                 SELECT json_build_object('schema', s.nspname, 'name', k.relname)
+                 FROM below JOIN pg_class k ON k.oid = heir AND heir <> c.oid JOIN pg_namespace s ON s.oid = k.relnamespace ORDER BY heir
+             ) ELSE '{{}}' END AS heirs,
              ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped) AS computed,
              ARRAY(
                  SELECT json_build_object(

@@ -172,7 +172,7 @@ pub const OPTIONS: &[OptionDef] = &[
         "types.mode",
         Choice(&["debezium", "exact"]),
         "debezium",
-        "With `exact`, an `interval` is ISO 8601, and a bit string, a `timetz` and every unknown type are their text.",
+        "With `exact`, an `interval` is ISO 8601, and a bit string, a `timetz`, a geometric type and every unknown type are their text.",
     ),
     options::SCHEMA_NAMES,
     options::FIELD_NAMES,

@@ -58,7 +58,7 @@ pub enum Drift {
     Columns,
     /// Release 0.5 couldn't read this name. It repairs the other drift in the same way.
     #[serde(rename(serialize = "Columns"))]
-    #[error("an update lacked a large value, and so did the row's last version in the topic")]
+    #[error("a change lacked a value or a row, and so did the topic")]
     Incomplete,
     #[error("a label of an enum was renamed, and PostgreSQL sends no events for that")]
     Labels,

@@ -1,5 +1,8 @@
 //! Turns rows and changes into the records of one batch.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use mainstem_plugin::{Datum, Header, Record, UnsentValues, Value};
 
 use super::captured_tables::Sighting;
@@ -18,6 +21,8 @@ pub struct Events<'a> {
     pub records: Vec<Record>,
     pub warnings: Vec<String>,
     pub sightings: Vec<Sighting>,
+    /// The topics that need a repair, because a change lacked something.
+    pub incomplete: BTreeSet<Arc<str>>,
     /// A table whose copy was interrupted.
     pub partial_table: Option<u32>,
     /// The index and the key of each record of that table. A record stays only if its row was copied.
@@ -34,6 +39,7 @@ impl<'a> Events<'a> {
             records: Vec::new(),
             warnings: Vec::new(),
             sightings: Vec::new(),
+            incomplete: BTreeSet::new(),
             partial_table: None,
             undecided: Vec::new(),
             messages: 0,
@@ -61,6 +67,13 @@ impl<'a> Events<'a> {
             Change::Insert(new) => self.create(table, at, new, None),
             Change::Delete(old) => self.delete(table, at, old, None),
             Change::Update { .. } if self.settings.skips('u') => Ok(()),
+            // Somebody has changed the identity, so nothing says which row this was.
+            Change::Update { .. }
+                if table.shape.has_hidden_key() && !table.relation.has_full_identity =>
+            {
+                self.incomplete.insert(table.shape.topic.clone());
+                Ok(())
+            }
             Change::Update {
                 old: Some(old),
                 new,
@@ -146,6 +159,7 @@ impl<'a> Events<'a> {
         unchanged: Vec<usize>,
     ) {
         if self.settings.tables_topic.is_some()
+            && !table.shape.has_hidden_key()
             && (lacks_before || !unchanged.is_empty())
             && let Some(record) = self.records.get_mut(index)
         {
@@ -154,6 +168,7 @@ impl<'a> Events<'a> {
                 lacks_before,
                 unchanged,
                 is_repairable: table.is_in_snapshot && self.settings.heals(),
+                copy_number: None,
             }));
         }
     }

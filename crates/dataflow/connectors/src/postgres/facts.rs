@@ -35,9 +35,11 @@ pub struct Facts {
     pub is_deferrable: bool,
     /// True if the changes of a partition don't identify rows by the table's key.
     pub has_unfit_partition: bool,
-    /// See [`TableEntry::is_inherited`].
+    /// The full names of [`TableEntry::heirs`].
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub heirs: Vec<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub is_inherited: bool,
+    pub has_hidden_key: bool,
     /// The tables that hold the rows: the partitions, or the table itself.
     pub parts: BTreeMap<u32, Part>,
     /// The highest column number so far.
@@ -107,12 +109,17 @@ pub async fn read(
             continue;
         };
         facts.name = table.full_name();
-        facts.is_inherited = table.is_inherited;
+        let heirs = table.heirs.iter();
+        facts.heirs = heirs
+            .map(|it| format!("{}.{}", it.schema, it.name))
+            .collect();
+        facts.has_hidden_key = table.has_hidden_key(settings);
         facts.has_unfit_partition = unfit.contains(&facts.oid);
         facts.columns.retain(|name, column| {
-            table.sends(name, column.is_generated) && settings.captures_column(&facts.name, name)
+            let is_unsent = column.is_generated && !settings.computes_columns();
+            table.sends(name, is_unsent) && settings.captures_column(&facts.name, name)
         });
-        if settings.has_custom_key(&facts.name) {
+        if settings.has_custom_key(&facts.name) || facts.has_hidden_key {
             (facts.constraint, facts.is_deferrable) = (None, false);
         }
         if let Some(part) = facts.parts.get_mut(&facts.oid)

@@ -130,6 +130,7 @@ impl<'a> Survey<'a> {
     }
 
     /// The identity that the options name. Otherwise, a source of SQL changes only one with which deletes would lack the key.
+    /// A hidden key needs the whole row.
     fn wanted(&self, table: &TableEntry, old_row: OldRow) -> Option<Cow<'a, Identity>> {
         let (settings, name) = (self.settings, table.full_name());
         let mut identities = settings.identities.iter();
@@ -137,6 +138,10 @@ impl<'a> Survey<'a> {
             .find(|it| it.tables.is_match(&name))
             .map(Cow::Borrowed)
             .or_else(|| {
+                if table.has_hidden_key(settings) {
+                    let is_full = matches!(old_row, OldRow::Full);
+                    return (!is_full).then(|| Cow::Owned(Identity::full()));
+                }
                 let key = table.key()?;
                 let has_key = match old_row {
                     OldRow::Missing => false,

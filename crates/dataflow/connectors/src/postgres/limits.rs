@@ -51,3 +51,5 @@ pub const LOCK_REFUSALS_MAX: usize = 10;
 /// How often the catalog is checked for a migration. A check that takes long is followed by a pause of so many times its duration.
 pub const UPKEEP_INTERVAL: Duration = Duration::from_millis(500);
 pub const UPKEEP_REST: u32 = 4;
+/// How often a source looks whether a streamed transaction is visible, before it leaves its generated columns to a repair.
+pub const VISIBILITY_TRIES: usize = 20;

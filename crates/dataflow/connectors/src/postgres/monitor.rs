@@ -169,7 +169,7 @@ impl Monitor {
         let findings = [
             (
                 names(&|table| table.is_wanted(settings) && table.lacks_key(settings)),
-                "not captured, because the table has no key: a primary key that isn't deferrable, or a unique index of NOT NULL columns. Add one, or name the table in table.exclude.list",
+                "not captured, because the table is partitioned or has lost its key, or the source has transforms. Add a primary key that isn't deferrable, or name the table in table.exclude.list",
             ),
             (
                 Vec::from_iter(self.gone.iter().cloned()),
@@ -199,7 +199,8 @@ impl Monitor {
             (
                 names(&|table| {
                     let is_root = table.is_partitioned && !table.is_partition;
-                    is_root && !has_partitions && !table.is_due(settings) && is_left_out(table)
+                    let has_other_cause = table.is_due(settings) || table.lacks_key(settings);
+                    is_root && !has_partitions && !has_other_cause && is_left_out(table)
                 }),
                 "partitioned, and no partition is captured. Include the partitions, or set publish.via.partition.root=true",
             ),

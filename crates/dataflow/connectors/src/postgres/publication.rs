@@ -100,6 +100,10 @@ pub async fn prepare(
     conflicts(settings, &survey)?;
     let mut tables = survey.tables;
     tables.retain(|table| table.is_captured(settings));
+    for table in &tables {
+        let topic = settings.topic(&table.schema, &table.name);
+        (settings.hidden_keys).assign(&topic, !table.has_hidden_key(settings));
+    }
     let is_empty = tables
         .iter()
         .all(|table| settings.is_signal_table(&table.full_name()));
@@ -109,7 +113,8 @@ pub async fn prepare(
     }
     // A wrong key is easy to fix now. Once the WAL has changes without it, only a new snapshot helps.
     for entry in tables.iter().filter(|table| {
-        table.identity == 'i' || table.has_generated_key || !settings.keys.is_empty()
+        (table.identity == 'i' || table.has_generated_key || !settings.keys.is_empty())
+            && !table.has_hidden_key(settings)
     }) {
         let (relation, columns) = entry.describe(session).await?;
         table::check_key(settings, &relation, &columns)?;

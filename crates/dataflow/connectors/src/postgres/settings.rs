@@ -146,6 +146,11 @@ impl Settings {
         self.tables_topic.is_some() && self.repairs_drift && self.snapshot == SnapshotMode::Initial
     }
 
+    /// True if events have the [generated columns](super::generated) that the stream lacks.
+    pub fn computes_columns(&self) -> bool {
+        self.owns_publication() && self.config.text("types.mode") == "exact"
+    }
+
     /// True for a source of SQL. No other connector uses its publication.
     pub fn owns_publication(&self) -> bool {
         self.tables_topic.is_some()

@@ -11,15 +11,16 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use jiff::Timestamp;
-use mainstem_rows::description::DescribedColumn;
+use mainstem_rows::description::{DescribedColumn, HEIR};
 use pgwire_replication::Lsn;
 use tokio::time::Instant;
 
 use super::captured_tables::CapturedTables;
-use super::catalog::{self, ColumnEntry, TableEntry};
+use super::catalog::{self, ColumnEntry, TableEntry, TableName};
 use super::error::{CaptureError, Result};
 use super::events::Events;
 use super::facts::{self, Facts};
+use super::generated::Generated;
 use super::lock_watch::LockWatch;
 use super::pgoutput::data_row;
 use super::position::{Copied, LastRow, Position};
@@ -256,7 +257,7 @@ impl Snapshot {
 
 impl Scan {
     /// The table's shape, and its [remarks](crate::cdc::descriptions).
-    pub fn description(&self) -> (&Shape, Vec<String>) {
+    pub fn description(&self, settings: &Settings) -> (&Shape, Vec<String>) {
         let (described, columns) = (self.table.described.iter(), &self.table.entries);
         let mut remarks = Vec::from_iter(described.map(DescribedColumn::to_remark));
         remarks.push(format!("id {}", self.entry.oid));
@@ -265,8 +266,11 @@ impl Scan {
                 remarks.push(format!("generated {name}"));
             }
         }
-        if self.entry.is_inherited {
-            remarks.push("inherited".to_owned());
+        for TableName { schema, name } in &self.entry.heirs {
+            remarks.push(match settings.captures(schema, name) {
+                true => format!("{HEIR}{}", settings.topic(schema, name)),
+                false => format!("{HEIR}{schema} {name}"),
+            });
         }
         let table = mainstem_sinks::CapturedTable {
             topic: self.table.shape.topic.to_string(),
@@ -284,7 +288,10 @@ impl Scan {
         entry: TableEntry,
         copied: &Copied,
     ) -> Result<Self> {
-        let (relation, columns) = entry.describe(session).await?;
+        let (mut relation, mut columns) = entry.describe(session).await?;
+        if !entry.computed.is_empty() {
+            Generated::add(session, settings, &mut relation, &mut columns).await?;
+        }
         let types = catalog::types(session, &relation).await?;
         let table = Table::new(settings, relation, &columns, &types)?;
         let mut order = Vec::from_iter(
@@ -402,7 +409,7 @@ impl Scan {
     }
 
     fn announce_repeat(&mut self, at: &Provenance, events: &mut Events) -> Result<()> {
-        if let Start::Again = self.start {
+        if matches!(self.start, Start::Again) && !self.table.shape.has_hidden_key() {
             events.warnings.push(format!(
                 "the snapshot of {} was interrupted and started again, so some rows came twice. A primary key avoids that",
                 self.entry.full_name()

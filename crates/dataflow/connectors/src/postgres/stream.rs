@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use pgwire_replication::Lsn;
+use pgwire_replication::protocol::BackendMessage;
 use pgwire_replication::protocol::replication::{PG_EPOCH_MICROS, encode_standby_status_update};
 use tokio::time::Instant;
 
@@ -16,6 +17,7 @@ use super::captured_tables::Sighting;
 use super::catalog;
 use super::error::{CaptureError, Result, is_publication_missing};
 use super::events::Events;
+use super::generated::{Computed, Generated};
 use super::limits::{RECENT_MAX, RELATIONS_MAX, SILENCE_MAX, STATUS_INTERVAL};
 use super::pgoutput::{self, Message, Relation};
 use super::position::Position;
@@ -23,7 +25,7 @@ use super::provenance::Provenance;
 use super::session::{COMMAND_COMPLETE, COPY_DATA, NOTICE, Session, identifier, literal};
 use super::settings::Settings;
 use super::table::Table;
-use crate::cdc::limits::POLL_TIMEOUT;
+use crate::cdc::limits::{BATCH_BYTES_MAX, BATCH_MESSAGES_MAX, POLL_TIMEOUT};
 
 /// The bytes of the flushed position in a status update.
 const FLUSHED_AT: std::ops::Range<usize> = 9..17;
@@ -152,6 +154,10 @@ impl Follower {
 pub struct Stream {
     session: Session,
     follower: Follower,
+    /// By the oid of their table.
+    generated: BTreeMap<u32, Generated>,
+    /// The messages that were read ahead, so that one query computes the generated columns of many.
+    ahead: VecDeque<(BackendMessage, Option<Computed>)>,
     /// The position that is stored. Zero until the first commit, which PostgreSQL ignores.
     pub durable: Lsn,
     /// The position to confirm instead, while the slot is held back.
@@ -185,6 +191,8 @@ impl Stream {
         Ok(Self {
             session,
             follower,
+            generated: BTreeMap::new(),
+            ahead: VecDeque::new(),
             durable: Lsn::ZERO,
             held: None,
             recent: VecDeque::new(),
@@ -195,10 +203,10 @@ impl Stream {
         })
     }
 
-    /// Reads what has arrived, or waits a moment for the first record. `catalog` describes tables.
+    /// Reads what has arrived, or waits a moment for the first record. The session of a snapshot describes tables as they are in it.
     pub async fn poll(
         &mut self,
-        catalog: &mut Session,
+        (queries, mut snapshot): (&mut Session, Option<&mut Session>),
         position: &mut Position,
         events: &mut Events<'_>,
     ) -> Result<()> {
@@ -212,9 +220,8 @@ impl Stream {
         self.silence += self.timeout;
         while !events.is_full() && !self.follower.has_arrived(position) {
             let is_first = events.records.is_empty();
-            let Some(message) = self
-                .session
-                .next_before(if is_first { deadline } else { start })
+            let Some((message, computed)) = self
+                .next(queries, if is_first { deadline } else { start })
                 .await?
             else {
                 self.has_more = false;
@@ -222,7 +229,7 @@ impl Stream {
             };
             self.silence = Duration::ZERO;
             events.count(&message.payload);
-            let message = match message.tag {
+            let mut message = match message.tag {
                 COPY_DATA => pgoutput::decode(&message.payload)?,
                 COMMAND_COMPLETE => {
                     return Err(std::io::Error::other("the server is shutting down").into());
@@ -240,7 +247,14 @@ impl Stream {
                 self.recent.truncate(RECENT_MAX - 1);
                 self.recent.push_front(xid);
             }
+            if let (Message::Change { oid, change, .. }, Some(computed)) = (&mut message, &computed)
+                && !self.generated[oid].complete(change, computed)?
+                && let Some(Some(table)) = self.follower.tables.get(oid)
+            {
+                events.incomplete.insert(table.shape.topic.clone());
+            }
             if let Some(relation) = self.follower.apply(message, position, events)? {
+                let catalog = snapshot.as_deref_mut().unwrap_or(queries);
                 self.describe(catalog, events.settings, relation).await?;
             }
             if is_rest && position.changes_done == 0 {
@@ -251,6 +265,64 @@ impl Stream {
             true => Err(CaptureError::Disconnected(ErrorKind::TimedOut.into())),
             false => Ok(()),
         }
+    }
+
+    /// The next message, unless the deadline passes first. A change comes with its generated columns, if the stream lacks some.
+    async fn next(
+        &mut self,
+        queries: &mut Session,
+        deadline: Instant,
+    ) -> Result<Option<(BackendMessage, Option<Computed>)>> {
+        if self.ahead.is_empty() {
+            let Some(first) = self.session.next_before(deadline).await? else {
+                return Ok(None);
+            };
+            if self.generated.is_empty() {
+                return Ok(Some((first, None)));
+            }
+            self.read_ahead(first).await?;
+        }
+        if let Some((first, None)) = self.ahead.front()
+            && let Some(Message::Change { oid, .. }) = decoded(first)
+            && let Some(generated) = self.generated.get(&oid)
+        {
+            let all = self.ahead.iter().enumerate();
+            let (places, changes): (Vec<_>, Vec<_>) = all
+                .filter_map(|(at, (message, _))| match decoded(message)? {
+                    Message::Change {
+                        oid: other, change, ..
+                    } if other == oid => Some((at, change)),
+                    _ => None,
+                })
+                .unzip();
+            let begun = self
+                .ahead
+                .iter()
+                .filter_map(|(message, _)| match decoded(message)? {
+                    Message::Begin { xid, .. } => Some(xid),
+                    _ => None,
+                });
+            let transactions = Vec::from_iter(begun.chain(self.recent.front().copied()));
+            let results = generated.compute(queries, &changes, &transactions).await?;
+            for (at, computed) in places.into_iter().zip(results) {
+                self.ahead[at].1 = Some(computed);
+            }
+        }
+        Ok(self.ahead.pop_front())
+    }
+
+    /// Takes what has arrived. It stops at a relation, because the changes after that may have other columns.
+    async fn read_ahead(&mut self, first: BackendMessage) -> Result<()> {
+        let (mut next, mut bytes, now) = (Some(first), 0, Instant::now());
+        while let Some(message) = next.take() {
+            bytes += message.payload.len();
+            let is_last = matches!(decoded(&message), None | Some(Message::Relation(_)));
+            self.ahead.push_back((message, None));
+            if !is_last && self.ahead.len() < BATCH_MESSAGES_MAX && bytes < BATCH_BYTES_MAX {
+                next = self.session.next_before(now).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Ends the session, and waits until the slot is free.
@@ -281,23 +353,31 @@ impl Stream {
         &mut self,
         session: &mut Session,
         settings: &Settings,
-        relation: Relation,
+        mut relation: Relation,
     ) -> Result<()> {
         let (oid, tables) = (relation.oid, &mut self.follower.tables);
         if tables.len() >= RELATIONS_MAX {
             return Err(std::io::Error::other("the session has seen too many tables").into());
         }
         let previous = tables.insert(oid, None).flatten();
+        self.generated.remove(&oid);
         if settings.captures(&relation.schema, &relation.name) {
             catalog::check_generated_key(session, &relation).await?;
             let sent = Vec::from_iter(relation.columns.iter().map(|column| column.name.clone()));
-            let columns = match (catalog::columns(session, oid, &sent).await?, previous) {
+            let mut columns = match (catalog::columns(session, oid, &sent).await?, previous) {
                 (dropped, Some(previous)) if dropped.is_empty() => previous.entries,
                 (columns, _) => columns,
             };
+            let generated = Generated::add(session, settings, &mut relation, &mut columns).await?;
+            self.generated.extend(generated.map(|it| (oid, it)));
             let types = catalog::types(session, &relation).await?;
             tables.insert(oid, Some(Table::new(settings, relation, &columns, &types)?));
         }
         Ok(())
     }
+}
+
+/// `None` for any other message. [`Stream::poll`] reports a malformed one.
+fn decoded(message: &BackendMessage) -> Option<Message<'_>> {
+    (message.tag == COPY_DATA).then(|| pgoutput::decode(&message.payload).ok())?
 }

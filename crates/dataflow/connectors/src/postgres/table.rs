@@ -61,8 +61,12 @@ impl Table {
         let column =
             |index: usize, mapping| Column::new(settings, &table, index, &entries[index], mapping);
         // A key without one of its columns wouldn't be unique, so unknown types stay.
-        let key = key_columns(settings, &relation, &entries)?.into_iter();
-        let key = key.map(|index| {
+        let topic = settings.topic(&relation.schema, &relation.name);
+        let key = match settings.hidden_keys.contains(&topic) {
+            true => Vec::new(),
+            false => key_columns(settings, &relation, &entries)?,
+        };
+        let key = key.into_iter().map(|index| {
             column(
                 index,
                 mapping(index).unwrap_or_else(|| Mapping::unknown(config)),

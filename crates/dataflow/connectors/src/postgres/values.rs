@@ -199,6 +199,9 @@ fn scalar(config: &Config, entry: &TypeEntry, modifier: i32) -> Option<Mapping> 
         "timestamptz" => time::zoned_timestamp(modifier),
         "interval" => time::interval(config),
         "hstore" => collections::hstore(config),
+        "point" | "line" | "lseg" | "box" | "path" | "polygon" | "circle" if is_exact(config) => {
+            plain()
+        }
         other => return geometry::mapping(other),
     })
 }

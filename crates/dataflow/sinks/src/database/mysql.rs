@@ -298,13 +298,14 @@ async fn response<T>(
 /// Reads a row of `SHOW FULL COLUMNS`.
 fn column(row: &Texts) -> Column {
     let (collation, nullable, default, extra) = (row.get(2), row.at(3), row.get(5), row.at(6));
-    let is_generated = extra.contains("auto_increment") || extra.contains("GENERATED");
+    let is_filled = extra.contains("auto_increment") || extra.contains("GENERATED");
     let is_loose = |name: &String| !name.ends_with("_nopad_bin") && !name.ends_with("_0900_bin");
     Column {
         name: row.at(0),
         data_type: row.at(1),
         cast: String::new(),
-        is_required: nullable == "NO" && default.is_none() && !is_generated,
+        is_required: nullable == "NO" && default.is_none() && !is_filled,
+        is_generated: extra.contains("VIRTUAL GENERATED") || extra.contains("STORED GENERATED"),
         loose_collation: collation.filter(is_loose),
     }
 }

@@ -29,7 +29,7 @@ use crate::limits::{DEFINITION_MAX_WAIT, KEEPALIVE_IDLE};
 /// Follows each domain to its base type, because a cast to a domain applies its limits without an error.
 /// An array of a domain keeps its own type for the cast, which reads each item like a literal.
 /// The fifth result is the number of decimals of `money`, unless the server's locale writes two after a point.
-/// PostgreSQL 11 lacks `collisdeterministic`, so it is read through JSON.
+/// PostgreSQL 11 lacks `collisdeterministic` and `attgenerated`, so they are read through JSON.
 const COLUMNS: &str = "WITH RECURSIVE levels (place, name, is_required, depth, type, modifier, list) AS (
         SELECT attnum, attname::text, attnotnull AND NOT atthasdef AND attidentity = '', 0, atttypid, atttypmod, NULL::oid
         FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped
@@ -42,7 +42,8 @@ const COLUMNS: &str = "WITH RECURSIVE levels (place, name, is_required, depth, t
         format_type(coalesce(list, type), -1), is_required,
         CASE WHEN type = 'money'::regtype AND 1.25::money::text !~ '1[.]25([^0-9]|$)' THEN scale(0::money::numeric) END,
         (SELECT collname::text FROM pg_attribute JOIN pg_collation rules ON rules.oid = attcollation
-            WHERE attrelid = to_regclass($1) AND attnum = place AND to_jsonb(rules) ->> 'collisdeterministic' = 'false')
+            WHERE attrelid = to_regclass($1) AND attnum = place AND to_jsonb(rules) ->> 'collisdeterministic' = 'false'),
+        EXISTS (SELECT FROM pg_attribute it WHERE attrelid = to_regclass($1) AND attnum = place AND to_jsonb(it) ->> 'attgenerated' <> '')
     FROM levels ORDER BY place, depth DESC";
 
 /// Changes whenever the result of [`COLUMNS`] does, and costs a fraction of it. Each commit checks its tables.
@@ -264,6 +265,7 @@ impl Driver for Postgres {
                 data_type: row.try_get(1)?,
                 cast: keep_offset(row.try_get(2)?),
                 is_required: row.try_get(3)?,
+                is_generated: row.try_get(6)?,
                 loose_collation: row.try_get(5)?,
             };
             Ok(match row.try_get(4)? {

@@ -89,28 +89,12 @@ impl Rows {
                 name
             },
         );
-        let (cascades, generated) = match dialect {
-            // PostgreSQL 11 lacks `attgenerated`, so it is read through JSON.
-            DatabaseDialect::Postgres => (
-                POSTGRES_CASCADES,
-                Some(format!(
-                    "SELECT attname FROM pg_attribute it WHERE attrelid = to_regclass({named}) AND to_jsonb(it) ->> 'attgenerated' <> ''"
-                )),
-            ),
-            DatabaseDialect::Mysql => (
-                MYSQL_CASCADES,
-                Some(format!(
-                    "SHOW COLUMNS FROM {} WHERE Extra LIKE '%VIRTUAL GENERATED%' OR Extra LIKE '%STORED GENERATED%'",
-                    table.quoted
-                )),
-            ),
-            // Its list of columns leaves them out.
-            DatabaseDialect::Sqlite => (SQLITE_CASCADES, None),
+        let cascades = match dialect {
+            DatabaseDialect::Postgres => POSTGRES_CASCADES,
+            DatabaseDialect::Mysql => MYSQL_CASCADES,
+            DatabaseDialect::Sqlite => SQLITE_CASCADES,
         };
-        if let Some(sql) = generated {
-            let generated = texts::<1>(driver, &sql).await?.into_flattened();
-            columns.retain(|it| !generated.contains(&it.name));
-        }
+        columns.retain(|it| !it.is_generated);
         let mut links = BTreeMap::<_, (Vec<_>, Vec<_>)>::new();
         for [schema, child, link, own, other] in
             texts(driver, &cascades.replace("$1", &named)).await?

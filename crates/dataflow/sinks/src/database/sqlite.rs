@@ -127,10 +127,10 @@ impl Driver for Sqlite {
     }
 
     async fn columns(&mut self, table: &Table) -> Result<Vec<Column>, SinkError> {
-        const COLUMNS: &str = "SELECT name, \"notnull\" AND dflt_value IS NULL AND pk = 0, type,
+        const COLUMNS: &str = "SELECT name, \"notnull\" AND dflt_value IS NULL AND pk = 0 AND hidden = 0, type,
             (SELECT part.coll FROM pragma_index_list(?1) list, pragma_index_xinfo(list.name) part
-                WHERE list.\"unique\" AND part.key AND part.name = info.name AND upper(part.coll) <> 'BINARY')
-            FROM pragma_table_info(?1) info";
+                WHERE list.\"unique\" AND part.key AND part.name = info.name AND upper(part.coll) <> 'BINARY'), hidden > 1
+            FROM pragma_table_xinfo(?1) info WHERE hidden <> 1";
         let mut read = self.connection.prepare(COLUMNS)?;
         let found = read.query_map([&table.name], |row| {
             Ok(Column {
@@ -138,6 +138,7 @@ impl Driver for Sqlite {
                 data_type: row.get(2)?,
                 cast: String::new(),
                 is_required: row.get(1)?,
+                is_generated: row.get(4)?,
                 loose_collation: row.get(3)?,
             })
         })?;

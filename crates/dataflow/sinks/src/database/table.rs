@@ -21,6 +21,8 @@ pub(crate) struct Column {
     pub(super) cast: String,
     /// True if it's NOT NULL without a DEFAULT.
     pub(super) is_required: bool,
+    /// True if the database computes it, and refuses any value for it.
+    pub(super) is_generated: bool,
     /// Its collation, if different texts can be equal in it.
     pub(super) loose_collation: Option<String>,
 }
@@ -131,6 +133,7 @@ impl Table {
             data_type: cast.to_owned(),
             cast: cast.to_owned(),
             is_required: false,
+            is_generated: false,
             loose_collation: None,
         });
         let columns = found.clone().map(|Column { name, .. }| RowColumn {
@@ -327,11 +330,13 @@ impl Table {
         Ok(())
     }
 
-    /// Indexes of the rows' columns that the table has.
+    /// Indexes of the rows' columns that the table has, and doesn't compute itself.
     pub(super) fn stored_columns(&self) -> Vec<usize> {
-        let all = 0..self.columns.len();
-        all.filter(|at| self.find(&self.columns[*at]).is_some())
-            .collect()
+        let is_stored = |at: &usize| {
+            let found = self.find(&self.columns[*at]);
+            found.is_some_and(|it| !it.is_generated || self.key.contains(at))
+        };
+        (0..self.columns.len()).filter(is_stored).collect()
     }
 
     /// The statement that changes rows. In PostgreSQL, each parameter is an array with the texts of a column. In SQLite, it's a cell of one row.

@@ -27,6 +27,7 @@ fn columns(columns: &[(&str, &str, &str)]) -> Vec<Column> {
         data_type: (*data_type).to_owned(),
         cast: (*cast).to_owned(),
         is_required: *name == "required",
+        is_generated: false,
         loose_collation: None,
     });
     columns.collect()

@@ -1,6 +1,6 @@
 //! The columns of a captured table, from its description in the `tables.topic` of its source.
 
-use mainstem_rows::description::DescribedColumn;
+use mainstem_rows::description::{DescribedColumn, HEIR, HIDDEN_KEY};
 use mainstem_rows::guess::InferredColumn;
 use mainstem_rows::schema::ColumnType;
 use mainstem_rows::spelling::ValueFormat;
@@ -14,6 +14,10 @@ use super::mapping::connect_fields;
 pub struct DescribedTable {
     pub fields: Vec<InferredColumn>,
     pub key: Vec<String>,
+    /// True if the source has added that key, as the last field.
+    pub has_hidden_key: bool,
+    /// The topics of the tables that inherit from it.
+    pub heirs: Vec<String>,
 }
 
 pub fn described(description: &[u8]) -> DescribedTable {
@@ -25,6 +29,11 @@ pub fn described(description: &[u8]) -> DescribedTable {
     };
     let remarks = description["schema"]["parameters"].as_object();
     let remarks = remarks.into_iter().flat_map(|it| it.keys());
+    let has_hidden_key = remarks.clone().any(|it| it == HIDDEN_KEY);
+    let heirs = remarks
+        .clone()
+        .filter_map(|it| Some(it.strip_prefix(HEIR)?.to_owned()))
+        .collect();
     let columns = Vec::from_iter(remarks.filter_map(|it| DescribedColumn::from_remark(it)));
     let name = |field: &Value| field["field"].as_str().unwrap_or_default().to_owned();
     let key = Vec::from_iter(fields("key").map(name));
@@ -43,7 +52,12 @@ pub fn described(description: &[u8]) -> DescribedTable {
         }
     };
     let fields = fields("row").map(column).collect();
-    DescribedTable { fields, key }
+    DescribedTable {
+        fields,
+        key,
+        has_hidden_key,
+        heirs,
+    }
 }
 
 fn of_field(field: &Value) -> ColumnType {

@@ -3,6 +3,8 @@
 //! Example: PostgreSQL reports `UPDATE docs SET views = 2` as the new row without its large `body`, and without an old row. The topic's
 //! last record for that key has both. So the event gets its `before` and its `body` from there, and compaction can't drop the only copy.
 //!
+//! In a table without a key, the last versions also show how many copies of a row exist, and so which of them a change means.
+//!
 //! Invariant: the local map is a fold of the committed records, and the records of the open step lie on top of it. So it needs no
 //! transaction of its own, and it sees what a repair has written. A topic is read only once one of its events lacks something.
 
@@ -15,7 +17,7 @@ use mainstem_access::{Operation, Resource};
 use mainstem_client::Record as StoredRecord;
 use mainstem_jobs::limits::IDLE_WAIT;
 use mainstem_jobs::{DiskError, JobLog, LocalMap, LogTopic, PartitionOffsets};
-use mainstem_plugin::{Datum, Error, Part, Record};
+use mainstem_plugin::{CopyNumber, Datum, Error, Part, Record};
 use mainstem_protocol::Str;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -122,7 +124,7 @@ impl<'a> LastVersions<'a> {
         Ok(())
     }
 
-    /// Fills in what the record lacks. Returns false if `after` still lacks a value.
+    /// Fills in what the record lacks. Returns false if `after` still lacks a value, or if it deletes a copy that the topic lacks.
     pub(super) async fn complete(
         &mut self,
         stages: &mut Stages,
@@ -132,6 +134,13 @@ impl<'a> LastVersions<'a> {
         let Some(unsent) = record.unsent.take() else {
             return Ok(true);
         };
+        if let Some(wanted) = unsent.copy_number {
+            let count = self.count_copies(stages, outbox, record).await?;
+            let number = count + u64::from(wanted == CopyNumber::Next);
+            row::number(&mut record.key.value, number);
+            row::number_rows(&mut record.value, number);
+            return Ok(number > 0);
+        }
         let key = row::key(unsent.old_key.as_ref().unwrap_or(&record.key));
         Ok(
             match self.find(stages, outbox, &record.topic, &key).await? {
@@ -141,6 +150,61 @@ impl<'a> LastVersions<'a> {
         )
     }
 
+    /// The numbers have no gap, so a search by doubling and halving finds the highest.
+    async fn count_copies(
+        &mut self,
+        stages: &mut Stages,
+        outbox: &Outbox,
+        record: &Record,
+    ) -> Result<u64, Error> {
+        if !self.current.contains_key(&record.topic) {
+            return Err(Error::fatal(format!(
+                "the table of {} has no key, so the connector must read that topic, and can't have transforms",
+                record.topic
+            )));
+        }
+        self.read_open(stages, outbox, &record.topic).await?;
+        let (mut present, mut absent) = (0, None);
+        while absent != Some(present + 1) {
+            let number = absent.map_or((2 * present).max(1), |it: u64| it.midpoint(present));
+            let mut key = record.key.clone();
+            row::number(&mut key.value, number);
+            let key = row::key(&key);
+            let exists = match self.current[&record.topic]
+                .by_key
+                .get(&key)
+                .and_then(|it| it.last())
+            {
+                Some(last) => {
+                    row::encode(&decode(stages, Part::Value, last).await?, &mut Vec::new())
+                }
+                None => self.committed(&record.topic, &key)?.is_some(),
+            };
+            match exists {
+                true => present = number,
+                false => absent = Some(number),
+            }
+        }
+        Ok(present)
+    }
+
+    async fn read_open(
+        &mut self,
+        stages: &mut Stages,
+        outbox: &Outbox,
+        topic: &str,
+    ) -> Result<(), Error> {
+        let Some(open) = self.current.get_mut(topic) else {
+            return Ok(());
+        };
+        for record in outbox.records_after(topic, open.count) {
+            open.count += 1;
+            let key = row::key(&decode(stages, Part::Key, &record).await?);
+            open.by_key.entry(key).or_default().push(record);
+        }
+        Ok(())
+    }
+
     async fn find(
         &mut self,
         stages: &mut Stages,
@@ -148,14 +212,10 @@ impl<'a> LastVersions<'a> {
         topic: &str,
         key: &[u8],
     ) -> Result<Option<Vec<u8>>, Error> {
-        let (Some(open), Some(map)) = (self.current.get_mut(topic), &mut self.map) else {
+        self.read_open(stages, outbox, topic).await?;
+        let Some(open) = self.current.get(topic) else {
             return Ok(None);
         };
-        for record in outbox.records_after(topic, open.count) {
-            open.count += 1;
-            let key = row::key(&decode(stages, Part::Key, &record).await?);
-            open.by_key.entry(key).or_default().push(record);
-        }
         // Deletes don't count, because a row with a new key continues the one that was just deleted.
         for record in open.by_key.get(key).into_iter().flatten().rev() {
             let mut last = Vec::new();
@@ -163,7 +223,11 @@ impl<'a> LastVersions<'a> {
                 return Ok(Some(last));
             }
         }
-        let Some(topic) = self.followed.get(topic) else {
+        self.committed(topic, key)
+    }
+
+    fn committed(&mut self, topic: &str, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+        let (Some(topic), Some(map)) = (self.followed.get(topic), &mut self.map) else {
             return Ok(None);
         };
         let entry = map.get(&map_key(topic, ROW, key)).map_err(failure)?;

@@ -154,6 +154,10 @@ impl Running<'_> {
         let waits = self.calls.round().is_some();
         for mut record in records {
             let is_repairable = record.unsent.as_ref().is_some_and(|it| it.is_repairable);
+            let is_copy = record
+                .unsent
+                .as_ref()
+                .is_some_and(|it| it.copy_number.is_some());
             let (stages, outbox) = (&mut self.stages, &self.outbox);
             if !self
                 .last_versions
@@ -166,7 +170,7 @@ impl Running<'_> {
                         .extend(self.source.note_incomplete(&record.topic));
                 }
                 // The row stays as it was until its repair, so that no reader gets a placeholder.
-                if is_repairable && self.will_repair(&record.topic) {
+                if is_copy || (is_repairable && self.will_repair(&record.topic)) {
                     continue;
                 }
             }

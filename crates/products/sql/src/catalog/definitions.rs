@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use catalog::Catalog;
 pub(crate) use details::{
-    Details, Expansion, InsertDetails, Leftover, QueryDetails, SinkDetails, TopicDetails,
+    Details, Expansion, Heirs, InsertDetails, Leftover, QueryDetails, SinkDetails, TopicDetails,
     ViewDetails,
 };
 use next::{Next, Phase};

@@ -9,7 +9,7 @@ use mainstem_syntax::statement::{
     Emit, FunctionDefinition, FunctionService, ObjectKind, expand_calls, inline, relations,
 };
 
-use crate::catalog::definitions::{Catalog, Definition, Details, Expansion};
+use crate::catalog::definitions::{Catalog, Definition, Details, Expansion, Heirs};
 use crate::define::Draft;
 use crate::plan::result_columns::columns_over;
 
@@ -68,6 +68,7 @@ impl Catalog {
                 functions: called
                     .map(|name| (name.clone(), functions[&*name].to_owned()))
                     .collect(),
+                heirs: Heirs::new(),
             },
         })
     }

@@ -158,7 +158,6 @@ fn source(
             ("slot.name", &slot),
             ("publication.name", &slot),
             ("publish.via.partition.root", "true"),
-            ("types.mode", types),
             // A new source sends such values as text, and an old one keeps its columns.
             ("include.unknown.datatypes", "false"),
         ],
@@ -169,6 +168,7 @@ fn source(
         ],
     };
     add(own, specific);
+    add(own, &[("types.mode", types)]);
     add_url(own, options, system)
 }
 

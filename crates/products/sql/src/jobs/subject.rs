@@ -158,6 +158,7 @@ fn expanded(
                 &functions.map(|(name, it)| (&**name, &**it)).collect(),
             )?
             .services;
+        catalog.inherit_from(query, definition.heirs())?;
     }
     Ok((statement, services))
 }

@@ -1,7 +1,7 @@
 //! Plans `UNION ALL`.
 
 use datafusion::common::ScalarValue;
-use datafusion::logical_expr::{LogicalPlan, Union};
+use datafusion::logical_expr::{LogicalPlan, Union, lit};
 use mainstem_syntax::error::SqlError;
 
 use super::fragment::{Column, Fragment, Growth, Share};
@@ -35,7 +35,10 @@ impl Walker {
         let trail = parts
             .iter()
             .try_fold(0, |all, part| Some(part.expiry_trail()?.max(all)));
-        let parts = align_tickets(parts, width)?;
+        let parts = align_fillers(
+            align_tickets(parts, width)?,
+            width + usize::from(has_tickets),
+        )?;
         let unique = shared_identity(&parts);
         let total: usize = parts.iter().map(|part| part.inputs.len()).sum();
         let mut columns = vec![Vec::new(); width + usize::from(has_tickets)];
@@ -82,6 +85,26 @@ impl Walker {
         // Inside a larger plan, DataFusion would read the parts in tasks of their own.
         self.cut(union)
     }
+}
+
+/// For `count(*)`, each scan has a column that the union lacks. If their types differ, a constant takes their place.
+fn align_fillers(parts: Vec<Fragment>, width: usize) -> Result<Vec<Fragment>, SqlError> {
+    let types = |part: &Fragment| {
+        Vec::from_iter(
+            part.plan
+                .schema()
+                .fields()
+                .iter()
+                .map(|it| it.data_type().clone()),
+        )
+    };
+    if width > 0 || parts.iter().all(|it| types(it) == types(&parts[0])) {
+        return Ok(parts);
+    }
+    parts
+        .into_iter()
+        .map(|it| it.select(vec![lit(true)]))
+        .collect()
 }
 
 /// The columns that identify a row of a union: those that do so in each part, and a constant that differs between the parts.

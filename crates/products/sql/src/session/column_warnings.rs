@@ -14,7 +14,9 @@ use mainstem_syntax::statement::{Statement, relations};
 
 use self::uses::Uses;
 use super::Session;
-use crate::catalog::definitions::Catalog;
+use crate::catalog::definitions::{Catalog, Heirs};
+
+const QUERY: &str = "the query";
 
 /// How a source differs from its origin.
 #[derive(Clone)]
@@ -30,8 +32,8 @@ pub(super) enum Cause {
     Lost(String),
     /// The events lack the column.
     Generated,
-    /// They lack the rows of other tables.
-    Inherited,
+    /// These tables inherit from it now.
+    Inherited(Vec<String>),
     /// The columns that were stored for views have another type than this one.
     Retyped(ColumnType),
     /// They lack the column.
@@ -63,17 +65,23 @@ fn warnings(
     if differences.is_empty() {
         return warnings;
     }
-    let mut check = |reader: &str, query: &Query| {
+    let mut check = |reader: &str, query: &Query, heirs: &Heirs| {
         let (uses, inputs) = (Uses::of(query), relations(query));
         for difference in differences {
             let is_input = inputs.iter().any(|it| it.text == difference.source);
             let is_starred = uses.has_wildcard_on(&difference.source);
-            let matters = match difference.cause {
+            let matters = match &difference.cause {
                 Cause::Lost(_) | Cause::Retyped(_) => {
                     is_input && (is_starred || uses.named.contains(&difference.column))
                 }
                 Cause::Generated | Cause::Added => is_input && is_starred,
-                Cause::Inherited | Cause::Stopped(_) => is_input,
+                Cause::Inherited(now) => {
+                    // The list of a parent has all of its descendants, so it answers for theirs too.
+                    let is_heir = heirs.values().any(|it| it.contains(&difference.source));
+                    let read = heirs.get(&difference.source).into_iter().flatten();
+                    is_input && !is_heir && BTreeSet::from_iter(read) != BTreeSet::from_iter(now)
+                }
+                Cause::Stopped(_) => is_input,
             };
             if matters {
                 let warning = difference.warning(reader);
@@ -88,11 +96,11 @@ fn warnings(
         {
             // A stored query was planned with its plain views, so they exist.
             let _ = catalog.expand(&mut query);
-            check(name, &query);
+            check(name, &query, job.heirs());
         }
     }
     if let Some(query) = query {
-        check("the query", query);
+        check(QUERY, query, &catalog.heirs);
     }
     warnings
 }
@@ -114,15 +122,19 @@ impl Difference {
                 "{reader} may differ from the database, because {column} has had a value that its events can't hold: {loss}"
             ),
             Cause::Generated => format!(
-                "{reader} lacks {column}, because the database doesn't send generated columns; compute it in the query"
+                "{reader} lacks {column}, because the source doesn't compute it; a source of this release does, if a superuser or the source's user owns the functions that it calls"
             ),
             Cause::Retyped(now) => format!(
                 "{reader} computes with an old type of {column}, which is {now} now; to change that: REBUILD {source}"
             ),
             Cause::Added => format!("{reader} lacks the new {column}; to add it: REBUILD {source}"),
             Cause::Stopped(state) => format!("the rows may be old, because {state}"),
-            Cause::Inherited => format!(
-                "{reader} lacks the rows of the tables that inherit from {source}; read those with UNION ALL"
+            Cause::Inherited(_) if reader == QUERY => format!(
+                "{reader} lacks the rows of a table that inherits from {source}, but isn't captured or readable"
+            ),
+            Cause::Inherited(_) => format!(
+                "{reader} reads other tables than those that inherit from {source} now; to change that: REBUILD {} CONFIRMED",
+                identifier(reader)
             ),
         }
     }

@@ -67,5 +67,5 @@ fn equals_backfill(step: &Step, reports: &BTreeMap<String, JobReport>) -> bool {
         && (step.query.as_ref()).is_some_and(|it| it.body.is_timeless())
         && old.query().map(|it| (it.edition, &it.conventions))
             == new.query().map(|it| (it.edition, &it.conventions))
-        && old.functions() == new.functions()
+        && (old.functions(), old.heirs()) == (new.functions(), new.heirs())
 }

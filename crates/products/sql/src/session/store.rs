@@ -144,6 +144,7 @@ pub(super) fn new_sources(
     all: &mut Catalog,
 ) -> Result<Vec<Change>, SqlError> {
     let mut changes = Vec::new();
+    all.heirs.clone_from(&inferred.heirs);
     for (name, source) in &inferred.sources {
         if all.get(name).is_none() {
             check_dropped(name, all)?;

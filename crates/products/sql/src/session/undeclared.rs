@@ -1,5 +1,7 @@
 //! Topics that no source describes. A query infers their columns each time. A definition stores them as a source, so that they never change below it.
 
+use std::collections::BTreeSet;
+
 use std::ops::ControlFlow;
 
 use datafusion::arrow::array::AsArray;
@@ -21,7 +23,7 @@ use mainstem_views::registry::derive;
 
 use super::sample::Sample;
 use super::{Session, retention};
-use crate::catalog::definitions::{Catalog, Definition, TopicDetails};
+use crate::catalog::definitions::{Catalog, Definition, Heirs, TopicDetails};
 use crate::catalog::permission::allows_topic;
 use crate::jobs::report::JobReport;
 
@@ -46,6 +48,7 @@ pub(super) struct Inferred {
     pub(super) warnings: Vec<String>,
     /// The topics whose column types come from a loaded file.
     pub(super) typed_topics: Vec<String>,
+    pub(super) heirs: Heirs,
 }
 
 /// What a statement reads.
@@ -67,8 +70,16 @@ impl Inputs<'_> {
 }
 
 impl Inferred {
+    fn heir_names(&self) -> Vec<Name> {
+        let all = BTreeSet::from_iter(self.heirs.values().flatten().cloned());
+        all.into_iter()
+            .map(|text| Name { text, place: None })
+            .collect()
+    }
+
     /// Adds the sources whose names are free, in memory only.
     pub(super) fn added_to(&self, mut catalog: Catalog) -> Catalog {
+        catalog.heirs.extend(self.heirs.clone());
         for (name, source) in &self.sources {
             if catalog.get(name).is_none() {
                 catalog.append(name.clone(), source.clone());
@@ -88,7 +99,7 @@ impl Session {
         let views = catalog.expand(&mut query)?.expansion.views;
         let mut inferred = self.infer(Inputs::Query(&query), &catalog).await?;
         // The columns that were stored for somebody's view must not hide newer records from a query.
-        for name in relations(&query) {
+        for name in relations(&query).into_iter().chain(inferred.heir_names()) {
             if let Some(stored) = catalog.get(&name.text).filter(|it| it.is_inferred()) {
                 let outdated = stored.missing_columns(&name.text);
                 let rest = catalog.without(|other| other == name.text);
@@ -107,9 +118,11 @@ impl Session {
         inferred
             .warnings
             .extend(self.hidden_topics(views, &catalog).await?);
+        let catalog = inferred.added_to(catalog);
+        catalog.inherit(&mut query)?;
         Ok(Resolved {
             query,
-            catalog: inferred.added_to(catalog),
+            catalog,
             warnings: inferred.warnings,
             typed_topics: inferred.typed_topics,
         })
@@ -169,13 +182,37 @@ impl Session {
         inputs: Inputs<'_>,
         catalog: &Catalog,
     ) -> Result<Inferred, SqlError> {
-        let names = inputs.names();
+        let mut names = inputs.names();
         let texts = names.iter().map(|name| name.text.clone()).collect();
         let stored = names
             .iter()
             .filter_map(|it| catalog.get(&it.text)?.missing_columns(&it.text));
         let stored = Vec::from_iter(stored);
+        let mut read = BTreeSet::new();
+        for name in names.iter().filter(|_| matches!(inputs, Inputs::Query(_))) {
+            let plain = catalog
+                .get(&name.text)
+                .filter(|it| it.kind() == ObjectKind::PlainView);
+            let inner = plain
+                .into_iter()
+                .flat_map(|it| it.views())
+                .filter_map(|it| catalog.get(it));
+            read.extend(
+                plain
+                    .into_iter()
+                    .chain(inner)
+                    .flat_map(|it| it.reads.clone()),
+            );
+            read.insert(name.text.clone());
+        }
+        let heirs = Box::pin(self.heirs_of(&read, catalog)).await?;
+        for text in heirs.values().flatten().cloned() {
+            if names.iter().all(|it| it.text != text) {
+                names.push(Name { text, place: None });
+            }
+        }
         let mut inferred = self.infer_names(names, inputs, catalog).await?;
+        inferred.heirs = heirs;
         inferred.warnings.extend(stored);
         inferred
             .warnings

@@ -6,7 +6,7 @@ use jiff::tz::Offset;
 use mainstem_plugin::{Config, Kind, Schema, Value, logical};
 
 use super::{Cell, Loss, Mapping};
-use crate::cdc::forms::{debezium, epoch_days};
+use crate::cdc::forms::{POSTGRES_TYPE, debezium, epoch_days};
 
 pub const SECOND: i64 = 1_000_000;
 const DAY: i64 = 86_400 * SECOND;
@@ -87,6 +87,10 @@ pub fn time(config: &Config) -> Mapping {
         _ => (debezium(Kind::Int64, "time.MicroTime"), |micros| {
             Some(Value::Int(micros))
         }),
+    };
+    let schema = match config.text("types.mode") {
+        "exact" if schema.kind == Kind::Int64 => schema.with_parameter(POSTGRES_TYPE, "INTERVAL"),
+        _ => schema,
     };
     Mapping::of(schema, move |cell, loss| {
         let value = form(match cell {

@@ -82,6 +82,24 @@ pub(super) fn fill(event: &mut Datum, unsent: &UnsentValues, last: &[u8]) -> boo
     is_whole
 }
 
+/// Appends a number to the last field of a key or a row.
+pub(super) fn number(fields: &mut Value, number: u64) {
+    if let Value::Struct(values) = fields
+        && let Some(Value::String(key)) = values.last_mut()
+    {
+        key.push_str(&number.to_string());
+    }
+}
+
+/// The same for the rows of an event.
+pub(super) fn number_rows(event: &mut Datum, copy: u64) {
+    if let Value::Struct(envelope) = &mut event.value {
+        for at in [BEFORE, AFTER] {
+            number(&mut envelope[at], copy);
+        }
+    }
+}
+
 /// The fields of a struct, or of JSON without a schema.
 fn parts<'a>(
     schema: Option<&'a Schema>,
@@ -163,6 +181,7 @@ mod tests {
             lacks_before: true,
             unchanged: vec![0],
             is_repairable: true,
+            copy_number: None,
         };
         let row = |values: &[Value]| Value::Struct(values.to_vec());
         for (fields, before, filled) in [

@@ -8,7 +8,7 @@ use mainstem_client::{ClientError, Cluster, LogTable, SecretKeys};
 use mainstem_syntax::error::SqlError;
 
 use super::index::{Index, Sinks};
-use super::{Change, Definition, Details, format, secrets, unreadable};
+use super::{Change, Definition, Details, Heirs, format, secrets, unreadable};
 
 /// All definitions by name. A clone shares them, and their index.
 #[derive(Clone, Debug, Default)]
@@ -18,6 +18,8 @@ pub(crate) struct Catalog {
     pub(crate) asides: Arc<BTreeMap<String, Definition>>,
     /// The version in which definitions are written. `None` until somebody has stored it.
     pub(super) format: Option<u64>,
+    /// What the running statement has found out about its inputs. It isn't stored.
+    pub(crate) heirs: Heirs,
     pub(super) index: Arc<OnceLock<Index>>,
     pub(super) sinks: OnceLock<Sinks>,
 }
@@ -78,6 +80,7 @@ impl Catalog {
             definitions: Arc::new(definitions),
             asides: self.asides.clone(),
             format: self.format,
+            heirs: self.heirs.clone(),
             ..Self::default()
         }
     }
@@ -123,6 +126,13 @@ impl Catalog {
     pub(crate) fn without(&self, is_removed: impl Fn(&str) -> bool) -> Self {
         let mut definitions = BTreeMap::clone(&self.definitions);
         definitions.retain(|name, _| !is_removed(name));
+        self.with(definitions)
+    }
+
+    /// The same with another version of one definition.
+    pub(crate) fn replacing(&self, name: &str, new: Definition) -> Self {
+        let mut definitions = BTreeMap::clone(&self.definitions);
+        definitions.insert(name.to_owned(), new);
         self.with(definitions)
     }
 

@@ -80,7 +80,13 @@ pub(crate) struct Expansion {
     pub(crate) views: Vec<String>,
     /// The statements of the functions that it calls, by name. A job keeps these versions.
     pub(crate) functions: BTreeMap<String, String>,
+    /// A job keeps these too, because its plan depends on them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) heirs: Heirs,
 }
+
+/// For a captured table, the tables that inherit from it. A query of it reads their rows too.
+pub(crate) type Heirs = BTreeMap<String, Vec<String>>;
 
 /// The query of a materialized view or an `INSERT`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -293,6 +299,12 @@ impl Definition {
     pub(crate) fn functions(&self) -> &BTreeMap<String, String> {
         const NONE: &BTreeMap<String, String> = &BTreeMap::new();
         self.expansion().map_or(NONE, |it| &it.functions)
+    }
+
+    /// See [`Expansion::heirs`].
+    pub(crate) fn heirs(&self) -> &Heirs {
+        const NONE: &Heirs = &Heirs::new();
+        self.expansion().map_or(NONE, |it| &it.heirs)
     }
 
     pub(crate) fn is_on_flink(&self) -> bool {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use mainstem_access::Operation;
 use mainstem_client::{LogTable, TableError};
 use mainstem_dialect::computed::parse;
 use mainstem_rows::guess::can_be_column;
@@ -13,7 +14,8 @@ use mainstem_syntax::statement::Statement;
 use mainstem_views::decode::{DescribedTable, described, widen};
 
 use crate::catalog::definitions::connectors::tables_topic;
-use crate::catalog::definitions::{Catalog, Definition, TopicDetails};
+use crate::catalog::definitions::{Catalog, Definition, Heirs, TopicDetails};
+use crate::catalog::permission::allows_topic;
 use crate::define::proposal::{for_description, for_rows};
 use crate::jobs::report::JobState;
 use crate::session::Session;
@@ -31,6 +33,27 @@ impl Session {
         let mut tables = self.descriptions(source).await?;
         tables.retain(|(key, _)| !key.contains(' '));
         Ok(tables)
+    }
+
+    /// For each captured table among these names, the captured tables that inherit from it.
+    pub(in crate::session) async fn heirs_of(
+        &mut self,
+        names: &BTreeSet<String>,
+        catalog: &Catalog,
+    ) -> Result<Heirs, SqlError> {
+        let mut found = Heirs::new();
+        for source in BTreeSet::from_iter(names.iter().filter_map(|it| catalog.database_of(it))) {
+            let tables = self.tables_of(source).await?;
+            let is_described = |heir: &String| {
+                tables.iter().any(|it| it.0 == *heir)
+                    && allows_topic(&self.rights, Operation::Read, heir)
+            };
+            for (topic, description) in tables.iter().filter(|it| names.contains(&it.0)) {
+                let heirs = described(description).heirs.into_iter();
+                found.insert(topic.clone(), heirs.filter(is_described).collect());
+            }
+        }
+        Ok(found)
     }
 
     /// The same with the lost values, whose keys also name a column.
@@ -78,7 +101,14 @@ impl Session {
                     let now = described(&value);
                     for (name, _) in readers.clone() {
                         let causes = stopped.iter().map(|it| ("", Cause::Stopped(it.clone())));
-                        let causes = causes.chain(outdated(catalog.get(name), &now));
+                        let had_heirs = || {
+                            catalog
+                                .all()
+                                .any(|(_, job)| job.heirs().contains_key(*name))
+                        };
+                        let heirs = (!now.heirs.is_empty() || had_heirs())
+                            .then(|| ("", Cause::Inherited(now.heirs.clone())));
+                        let causes = causes.chain(heirs).chain(outdated(catalog.get(name), &now));
                         found.extend(
                             causes.map(|(column, cause)| Difference::new(name, column, cause)),
                         );
@@ -99,13 +129,9 @@ impl Session {
                     continue;
                 };
                 for remark in remarks.keys() {
-                    let (kind, column) = remark.split_once(' ').unwrap_or((remark, ""));
-                    let cause = match kind {
-                        "generated" => Cause::Generated,
-                        "inherited" => Cause::Inherited,
-                        _ => continue,
-                    };
-                    add(column, cause);
+                    if let Some(column) = remark.strip_prefix("generated ") {
+                        add(column, Cause::Generated);
+                    }
                 }
             }
         }
@@ -167,7 +193,7 @@ impl Session {
         let mut table = described(description);
         let proposed = for_description(topic, &mut table).ok_or_else(|| {
             SqlError::new(format!(
-                "{topic} isn't captured, because its table has no primary key"
+                "{topic} isn't captured, because its table needs a primary key"
             ))
         })?;
         let Some(Statement::CreateTopic { mut schema, .. }) =
@@ -175,6 +201,7 @@ impl Session {
         else {
             return Ok(None);
         };
+        schema.has_hidden_key = table.has_hidden_key;
         // A `numeric` may have no precision, or less than older records have.
         let is_decimal = |it: &Column| matches!(it.column_type, ColumnType::Decimal(..));
         if schema.columns.iter().any(is_decimal) {
@@ -220,6 +247,10 @@ impl Session {
                 let what = if is_new { "column" } else { "type of column" };
                 let column = format!("the new {what} {:?}", new.name);
                 match wide.columns.iter_mut().find(|old| old.name == new.name) {
+                    None if wide.has_hidden_key => {
+                        wide.primary_key = vec![wide.columns.len()];
+                        wide.columns.insert(wide.columns.len() - 1, new);
+                    }
                     None => wide.columns.push(new),
                     Some(old) if is_refined(&old.column_type, &new.column_type) => {
                         old.column_type = new.column_type;
@@ -270,7 +301,8 @@ fn outdated<'a>(stored: Option<&Definition>, now: &'a DescribedTable) -> Vec<(&'
                 let cause = match (old.map(|it| &it.column_type), &new.column_type) {
                     (None, _) => Cause::Added,
                     // These compute alike, and widen when a value needs it.
-                    (Some(Int | BigInt), Int | BigInt) | (Some(Decimal(..)), Decimal(..)) => {
+                    (Some(Int | BigInt), Int | BigInt)
+                    | (Some(Decimal(..) | ColumnType::Domain(Domain::Numeric)), Decimal(..)) => {
                         return None;
                     }
                     (Some(old), new) if old == new => return None,
