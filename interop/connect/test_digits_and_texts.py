@@ -1,11 +1,15 @@
 """The digits of quotients, the text of values, and the time zone of views. PostgreSQL judges each result, and a warning is a failure."""
 
+import json
+import re
 import sqlite3
 from contextlib import closing
 from decimal import Decimal
 
 import pytest
+from confluent_kafka import Producer
 from harness import DIR, wait
+from test_migrations import query
 from test_sources import migrate
 from test_types import Client, capture, create_views, differences, expressions
 
@@ -34,6 +38,23 @@ IN_A_ZONE = [
     "SELECT id, (at AT TIME ZONE 'Asia/Tokyo')::text AS v FROM t",
     "SELECT id FROM t WHERE at >= '2026-02-01'",
     "SELECT id FROM t WHERE at > now() - INTERVAL '36500 days'",
+]
+
+# The columns must have the same order, too.
+SYNTAX = [
+    "SELECT * FROM (SELECT price, id FROM t) b JOIN (SELECT n, id FROM t) a USING (id)",
+    "WITH b AS (SELECT price, id + 1 AS id FROM t) SELECT * FROM b FULL JOIN (SELECT n, id FROM t) a USING (id) LEFT JOIN (SELECT id AS k, n FROM t) c USING (n)",
+    "SELECT * FROM (SELECT price, n, id FROM t) b NATURAL JOIN (SELECT id, day, n FROM t) a",
+    "SELECT -n AS n, id FROM t ORDER BY n + 0 LIMIT 2",
+    "SELECT -n AS n, id FROM t ORDER BY t.n LIMIT 2",
+    "SELECT -n AS n, id FROM t ORDER BY n, n + 0 LIMIT 2",
+    "WITH top AS (SELECT id % 2 AS k, sum(price) AS price FROM t GROUP BY 1 ORDER BY sum(t.price) DESC LIMIT 1) SELECT k, price FROM top",
+    "SELECT s.n FROM (SELECT -n AS n FROM t ORDER BY n * 2 LIMIT 1) s",
+    "SELECT DISTINCT ON (n) n % 2 AS n, id FROM t ORDER BY n, id",
+    "SELECT id % 1 AS k, string_agg(DISTINCT n::text, ',') AS texts, array_agg(DISTINCT 9 - id)::text AS ids FROM t GROUP BY 1",
+    "SELECT id, count(*) OVER (PARTITION BY id % 1 ORDER BY price RANGE 0.495 PRECEDING) AS v FROM t",
+    "SELECT id % 1 AS k, percentile_cont(0.123456789) WITHIN GROUP (ORDER BY n DESC) AS v, regr_r2(1, id) AS fit FROM t GROUP BY 1",
+    "SELECT id, upper('straße' COLLATE \"C.utf8\") AS big, lower('İ ΟΔΟΣ' COLLATE \"C.utf8\") AS small FROM t",
 ]
 
 
@@ -74,6 +95,15 @@ def test_a_value_has_the_text_of_postgres(client, postgres, eventually):
     both_ways(client, [f"SELECT id, {it} AS v FROM t" for it in expressions(TEXTS)], Client(postgres.url()).rows, eventually)
 
 
+def test_names_orders_and_statistics_are_those_of_postgres(client, postgres, eventually):
+    judge = Client(postgres.url())
+    both_ways(client, SYNTAX, judge.rows, eventually)
+    for text in [*SYNTAX, "SELECT * FROM generate_series(1, 2), generate_series(1, 2) g"]:
+        ours, theirs = ([it.name for it in side.connection.execute(text).description] for side in (client, judge))
+        assert ours == theirs, text
+    assert "only once" in client.rows("WITH r AS (SELECT random() AS x) SELECT a.x = b.x FROM r a, r b")
+
+
 def test_a_view_computes_in_the_zone_of_its_session(client, postgres, node, eventually):
     judge, zoned = (Client(it, "America/New_York") for it in (postgres.url(), f"postgresql://{node.psql_address}"))
     both_ways(zoned, IN_A_ZONE, judge.rows, eventually)
@@ -98,3 +128,33 @@ def test_sums_and_quotients_sort_as_numbers_in_sqlite(node, eventually):
         for column in ("total", "third"):
             eventually(column, lambda column=column: live.execute(f"SELECT city, total FROM live ORDER BY {column}").fetchall(), rows)
     node.run("reconcile", "live")
+
+
+def as_in_release_5(node, name):
+    """Stores a view without the conventions of this release. It must be paused, and have only zeros so far."""
+    lines = node.run("consume", "mainstem.definitions", "--until-end", "--committed", "--json").splitlines()
+    stored = [it["value"] for it in map(json.loads, lines) if it["key"] == name][-1]
+    old = re.sub(r'"is_exact":true,|,"is_exact":true', "", stored).replace("[30,20]", "[16,6]")
+    assert "is_exact" not in old
+    producer = Producer({"bootstrap.servers": node.bootstrap})
+    producer.produce("mainstem.definitions", old, name)
+    assert producer.flush(30) == 0
+
+
+def test_an_older_view_gets_its_digits_if_nothing_is_lost(node, eventually):
+    views = {"plain": "price / 1000000 AS v FROM t", "printed": "price / 1000000 AS v, id::text AS k FROM t", "expired": "price / 1000000 AS v FROM old"}
+    for table in ("t", "old"):
+        node.sql(f"CREATE TABLE {table} (id INT PRIMARY KEY, price DECIMAL(12,2)); INSERT INTO {table} VALUES (0, 0)")
+    for name, text in views.items():
+        node.sql(f"CREATE MATERIALIZED VIEW {name} AS SELECT id, {text}")
+        eventually(name, lambda name=name: query(node, f"SELECT id FROM {name}")[0], [(0,)])
+        node.sql(f"PAUSE {name}")
+        as_in_release_5(node, name)
+    node.run("topic", "alter", "old", "--set", "cleanup.policy=delete")
+    node.expire("old")
+    node.restart()
+    node.sql("INSERT INTO t VALUES (1, 0.12); INSERT INTO old VALUES (1, 0.12); " + "; ".join(f"RESUME {name}" for name in views))
+    node.restart()
+    expected = [[(Decimal("0.00000012"),)], [(0,)], [(0,)]]
+    eventually("the values", lambda: [query(node, f"SELECT v FROM {name} WHERE id = 1")[0] for name in views], expected, seconds=60)
+    eventually("the problems", lambda: sorted(re.findall(r"(\w+) keeps the rules", node.sql("SHOW JOBS"))), ["expired", "printed"], seconds=30)

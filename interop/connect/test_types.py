@@ -70,6 +70,8 @@ POSTGRES_QUERIES = [
     "SELECT count(*) AS n FROM (SELECT mail FROM t WHERE id = 1 EXCEPT SELECT mail FROM t WHERE id = 2) s",
     "SELECT DISTINCT ON (mail) id FROM t ORDER BY mail, name DESC, id",
     "SELECT string_agg(id::text, ',' ORDER BY swedish, id) AS ids FROM t GROUP BY level",
+    "SELECT string_agg(DISTINCT name, ',' ORDER BY name DESC) AS names, array_agg(DISTINCT level)::text AS levels FROM t GROUP BY id % 2",
+    "SELECT lower(array_agg(DISTINCT mail)::text) AS mails FROM t GROUP BY id % 2",
     "SELECT jsonb_agg(doc ORDER BY id) AS docs FROM t GROUP BY level",
     "SELECT id, sum(n) AS n FROM t, unnest(ids) AS e (n) GROUP BY id",
     "SELECT sum(r) AS total FROM t WHERE id <= 2",
@@ -263,3 +265,14 @@ def test_a_group_of_a_collation_keeps_its_column_as_the_key(mariadb, node, event
     for statement, rows in [("INSERT INTO t VALUES (3, 'LYON')", [("LYON", 2), ("Nice", 1)]), ("DELETE FROM t WHERE id = 3", [("Nice", 1), ("lyon", 1)])]:
         mariadb.sql(statement)
         eventually(statement, lambda: sorted(map(tuple, mariadb.sql("SELECT * FROM copy.cities"))), rows, seconds=30)
+
+
+def test_a_filter_gets_its_earlier_rows_when_a_column_compares_otherwise(postgres, node, eventually):
+    migrate(postgres, "CREATE EXTENSION citext; CREATE TABLE t (id int PRIMARY KEY, mail text); INSERT INTO t VALUES (1, 'Ann'), (2, 'ann')")
+    text, client = "SELECT id FROM shop.t WHERE mail = 'ann'", capture(node, postgres, "postgres")
+    found = create_views(client, [text])
+    eventually("the view", lambda: found(text), [("2",)], seconds=30)
+    postgres.sql("ALTER TABLE t ALTER mail TYPE citext")
+    eventually("the new type", lambda: client.rows(text), [("1",), ("2",)], seconds=30)
+    client.connection.execute("CREATE MATERIALIZED VIEW other AS SELECT id FROM shop.t")
+    eventually("the view", lambda: found(text), [("1",), ("2",)], seconds=30)

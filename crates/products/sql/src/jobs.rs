@@ -6,6 +6,7 @@ pub(crate) mod connectors;
 pub(crate) mod flink;
 pub(crate) mod growing;
 pub(crate) mod needs;
+mod old_rules;
 pub(crate) mod owners;
 pub(crate) mod reconcile;
 pub(crate) mod report;

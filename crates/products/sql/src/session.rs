@@ -40,6 +40,7 @@ mod trash;
 mod trial;
 mod truncate;
 mod undeclared;
+mod upgrade;
 pub(crate) mod values;
 mod widen;
 mod write;

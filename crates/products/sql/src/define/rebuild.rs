@@ -390,6 +390,13 @@ fn continued(
     if gains && readers != Readers::Extended {
         return None;
     }
+    // Example: with `CHAR` in place of TEXT, a filter also takes rows that it has dropped.
+    let mut sources = was.pipeline.sources.iter().zip(&now.pipeline.sources);
+    if sources.any(|(was, now)| has_other_domain(was, now))
+        && was.pipeline.plans != now.pipeline.plans
+    {
+        return None;
+    }
     let layout = &was.pipeline.layout;
     let keeps_state =
         !old.is_on_flink() && now.pipeline.can_read(layout) && (layout.is_empty() || reads_same);
@@ -421,3 +428,17 @@ pub(super) fn has_same_columns(old: &QueryInput, new: &QueryInput) -> bool {
 
 #[cfg(test)]
 mod tests;
+
+/// True if a column that the plans use keeps its values, but compares them by other rules.
+fn has_other_domain(old: &QueryInput, new: &QueryInput) -> bool {
+    let pairs = old.columns.iter().zip(&new.columns);
+    let mut columns = pairs.filter_map(|(was, now)| {
+        old.schema
+            .columns
+            .get(*was)
+            .zip(new.schema.columns.get(*now))
+    });
+    columns.any(|(was, now)| {
+        was.column_type != now.column_type && was.column_type.base() == now.column_type.base()
+    })
+}

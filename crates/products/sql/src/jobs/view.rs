@@ -316,26 +316,6 @@ impl View {
         Ok((body, result))
     }
 
-    /// Why the view's results may be wrong, if its edition is the cause.
-    pub(crate) fn doubt(&self) -> Option<String> {
-        if self.edition != Edition::DataFusion {
-            return None;
-        }
-        let cause = match plan::view(&self.query, &self.topics, &self.topic) {
-            Ok((body, _)) if !body.is_corrected => return None,
-            Ok(_) => "its results can differ from those of the same SELECT".to_owned(),
-            Err(error) => error.message,
-        };
-        let remedy = match self.into {
-            Some(_) => "drop it and create it again",
-            None => "replace it with a statement that differs in at least one word",
-        };
-        Some(format!(
-            "{} keeps the rules of the older version that created it, and {cause}; to correct that, {remedy}",
-            self.name
-        ))
-    }
-
     /// Fails if late records would flow back into the view, or mix with what it writes.
     fn check_late_topic(&self, body: &ViewBody) -> Result<(), SqlError> {
         let job = self.job(body);

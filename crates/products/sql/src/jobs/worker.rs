@@ -24,6 +24,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use self::jobs::{Context, Run};
+use self::migration::Upgrade;
 pub use self::states::StateDisk;
 use crate::catalog::definitions::groups::Grouping;
 use crate::catalog::definitions::{Catalog, DEFINITIONS};
@@ -122,12 +123,17 @@ pub struct SqlWorker {
 }
 
 impl SqlWorker {
-    pub(crate) fn start_with(options: WorkerOptions, widen: Widen) -> std::io::Result<Self> {
+    pub(crate) fn start_with(
+        options: WorkerOptions,
+        widen: Widen,
+        upgrade: Upgrade,
+    ) -> std::io::Result<Self> {
         let thread = ServiceThread::spawn("jobs", ServicePriority::Normal, async move |stop| {
             let migrating = migration::run(
                 options.cluster.clone(),
                 options.files.clone(),
                 options.topics.clone(),
+                upgrade,
             );
             tokio::select! {
                 _ = Sql::worker(options, widen).run_until(stop) => {} // dropping the sender is the signal

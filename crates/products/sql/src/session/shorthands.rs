@@ -74,9 +74,15 @@ impl Session {
                 .hint("REBUILD takes a MATERIALIZED VIEW, a SINK, or a database's source or one of its tables")
                 .at(name.place));
         };
-        let create = parse(&new.statement)?
+        let mut create = parse(&new.statement)?
             .pop()
             .ok_or_else(|| missing(name, &catalog))?;
+        // No statement can declare a hidden key.
+        if let (Statement::CreateTopic { schema, .. }, Some(rows)) =
+            (&mut create.statement, &new.schema)
+        {
+            schema.has_hidden_key = rows.has_hidden_key;
+        }
         let mut error = match self.replace(&create, consent, Some(new)).await {
             Ok(outcome) => return outcome.ok_or_else(|| missing(name, &catalog)),
             Err(error) => SqlError {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Instant;
 
-use mainstem_client::Cluster;
+use mainstem_client::{Cluster, ClusterOptions};
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
 
@@ -24,13 +24,16 @@ use crate::limits::{WIDENING_RETRY, WIDENING_WAIT_MAX};
 impl SqlWorker {
     /// Starts a worker in a thread of its own.
     pub fn start(options: WorkerOptions) -> std::io::Result<Self> {
-        Self::start_with(options, |cluster, both| {
-            Box::pin(async move {
-                let mut session = Session::new(cluster, PathBuf::new());
-                session.may_work = false;
-                session.widen(both).await
-            })
-        })
+        fn session(cluster: ClusterOptions) -> Session {
+            let mut session = Session::new(cluster, PathBuf::new());
+            session.may_work = false;
+            session
+        }
+        Self::start_with(
+            options,
+            |cluster, both| Box::pin(async move { session(cluster).widen(both).await }),
+            |cluster| Box::pin(async move { session(cluster).upgrade_views().await }),
+        )
     }
 }
 
@@ -73,11 +76,8 @@ impl Session {
             }
             let started = match check_undisturbed(&[name], &all) {
                 Ok(()) => {
-                    for (column, wider) in rows.columns.iter_mut().zip(&wide.columns) {
-                        column.column_type = wider.column_type.clone();
-                    }
-                    let added = wide.columns.iter().skip(rows.columns.len());
-                    rows.columns.extend(added.cloned());
+                    rows.columns.clone_from(&wide.columns);
+                    rows.primary_key.clone_from(&wide.primary_key);
                     rows.spellings.clone_from(&wide.spellings);
                     // A refusal comes before the whole topic is read.
                     let mut others = OtherInputs::default();
@@ -125,8 +125,19 @@ async fn plan(
     let (statement, text) = statement_for(old, rows);
     let (mut steps, after) = others.plan((source, (&statement, &text)), all, Readers::Continued)?;
     steps[0].new.follow(old);
+    check_lossless(cluster, &steps, &after)
+        .await
+        .map(|()| steps)
+}
+
+/// Fails unless each view that is rebuilt depends on nothing but input that is still there, and keeps its topic.
+pub(super) async fn check_lossless(
+    cluster: &Cluster,
+    steps: &[Step],
+    after: &Catalog,
+) -> Result<(), SqlError> {
     let replaced = replaced_inputs(cluster).await?;
-    for step @ Step { name, .. } in &steps {
+    for step @ Step { name, .. } in steps {
         let refuse = |cause: String| Err(SqlError::new(cause));
         if step.old.is_on_flink() {
             return refuse("a view on Flink reads it".to_owned());
@@ -145,12 +156,12 @@ async fn plan(
                 "{name} depends on time, so a rebuild could change its rows"
             ));
         }
-        if let Some(loss) = losses(cluster, step, (&steps, &after), &replaced)
+        if let Some(loss) = losses(cluster, step, (steps, after), &replaced)
             .await?
             .first()
         {
             return refuse(format!("a rebuild would {loss}"));
         }
     }
-    Ok(steps)
+    Ok(())
 }

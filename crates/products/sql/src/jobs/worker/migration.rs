@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 
+use futures::future::LocalBoxFuture;
 use mainstem_client::{Cluster, ClusterOptions};
 use mainstem_jobs::TopicWatch;
 use mainstem_security::Files;
@@ -11,15 +12,35 @@ use crate::catalog::definitions::{Catalog, DEFINITIONS, Definitions, OWN_RESTART
 use crate::jobs::stored_sink::stored_sink;
 use crate::limits::{CERTIFICATE_LOOK, MIGRATION_LOOK};
 
-pub(super) async fn run(options: ClusterOptions, files: Files, topics: TopicWatch) -> Infallible {
+/// Rebuilds the views that need it. That is the work of a session.
+pub(crate) type Upgrade = fn(ClusterOptions) -> LocalBoxFuture<'static, Result<(), SqlError>>;
+
+pub(super) async fn run(
+    options: ClusterOptions,
+    files: Files,
+    topics: TopicWatch,
+    upgrade: Upgrade,
+) -> Infallible {
     topics.until_it_may_exist(DEFINITIONS).await;
     while let Err(error) = migrate(&options).await {
         tracing::debug!(%error, "the SQL definitions can't be migrated now");
         tokio::time::sleep(MIGRATION_LOOK).await;
     }
+    let upgrading = async {
+        while let Err(error) = upgrade(options.clone()).await {
+            tracing::debug!(%error, "the views of earlier releases can't be rebuilt now");
+            tokio::time::sleep(MIGRATION_LOOK).await;
+        }
+    };
+    tokio::join!(watch_certificates(&options, &files), upgrading);
+    std::future::pending().await
+}
+
+/// Ends once no sink is left to check.
+async fn watch_certificates(options: &ClusterOptions, files: &Files) {
     loop {
-        match demand_certificates(&options, &files).await {
-            Ok(0) => std::future::pending().await,
+        match demand_certificates(options, files).await {
+            Ok(0) => return,
             Ok(_) => {}
             Err(error) => {
                 tracing::debug!(%error, "the certificates of databases can't be checked now");
