@@ -41,12 +41,13 @@ static TYPES: [(Type, Type, &str, i16); 18] = [
     (Type::INTERVAL, Type::INTERVAL_ARRAY, "interval", 16),
 ];
 
-/// The type of a column of a result. The elements of an array have no domain.
+/// The type of a column of a result. The elements of an array have no domain, unless they are local times.
 pub(crate) fn type_of_field(field: &Field) -> Type {
-    match ColumnType::of_label(field)
-        .as_ref()
-        .and_then(ColumnType::domain)
-    {
+    let own = ColumnType::of_label(field);
+    if matches!(&own, Some(ColumnType::Array(it)) if it.domain() == Some(&Domain::LocalTimestamp)) {
+        return Type::TIMESTAMP_ARRAY;
+    }
+    match own.as_ref().and_then(ColumnType::domain) {
         Some(Domain::Json) => Type::JSON,
         Some(Domain::Jsonb) => Type::JSONB,
         Some(Domain::Uuid) => Type::UUID,

@@ -14,7 +14,7 @@ use mainstem_sql::{Cells, spelled};
 use mainstem_stdx::text::hex;
 use pgwire::api::Type;
 
-use super::{numeric, time, type_of};
+use super::{element_of, numeric, time, type_of};
 use crate::error::{PsqlError, Result, check_limit};
 use crate::limits::ROW_BYTES_MAX;
 use crate::zone::Zone;
@@ -82,7 +82,8 @@ impl Column {
 
     fn elements(&self, row: usize) -> Result<Self> {
         let all = self.values.as_list::<i32>().value(row);
-        Self::new(&all, type_of(all.data_type()), &self.zone)
+        let sent = element_of(&self.sent).unwrap_or_else(|| type_of(all.data_type()));
+        Self::new(&all, sent, &self.zone)
     }
 
     fn stored_text(&self, row: usize) -> Option<&str> {
