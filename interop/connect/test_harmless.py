@@ -213,7 +213,7 @@ def test_events_are_those_of_a_full_identity(postgres, node, eventually):
 
 @pytest.mark.parametrize("cause", ["attached", "expired"])
 def test_a_large_value_without_a_last_version_is_repaired(postgres, node, eventually, cause):
-    migrate(postgres, "CREATE TABLE a (id int PRIMARY KEY, n int, note text) PARTITION BY LIST (id); CREATE TABLE part (LIKE a)")
+    migrate(postgres, "CREATE TABLE a (id int PRIMARY KEY, n int, note text) PARTITION BY LIST (id); CREATE TABLE part (LIKE a INCLUDING ALL)")
     postgres.sql(f"INSERT INTO part VALUES (1, 1, {LONG_TEXT})")
     attach = "ALTER TABLE a ATTACH PARTITION part DEFAULT"
     if cause == "attached":

@@ -195,7 +195,7 @@ def test_a_lake_gets_every_table(postgres, node, eventually):
     migrate(postgres, "DELETE FROM orders WHERE id = 1; UPDATE customers SET name = 'Eve'")
     node.sql("PAUSE shop; RESUME shop")
     eventually("the lake", lambda: node.refusal("reconcile", "lake"), "")
-    assert sorted(path.name for path in (DIR / "shop-lake" / "shop").iterdir()) == ["customers", "orders"]
+    assert sorted(path.name for path in (DIR / "shop-lake" / "shop").iterdir()) == ["audit", "customers", "orders"]
 
 
 @pytest.mark.parametrize("node", [functools.partial(Node, "-o", "log.cleaner.backoff.ms=100")], ids=["compacts"], indirect=True)
