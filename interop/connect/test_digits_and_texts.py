@@ -50,6 +50,7 @@ SYNTAX = [
     "SELECT -n AS n, id FROM t ORDER BY n, n + 0 LIMIT 2",
     "WITH top AS (SELECT id % 2 AS k, sum(price) AS price FROM t GROUP BY 1 ORDER BY sum(t.price) DESC LIMIT 1) SELECT k, price FROM top",
     "SELECT s.n FROM (SELECT -n AS n FROM t ORDER BY n * 2 LIMIT 1) s",
+    "SELECT -m AS m FROM t, unnest(ARRAY[id, id + 10]) AS e (m) ORDER BY m + 0 LIMIT 2",
     "SELECT DISTINCT ON (n) n % 2 AS n, id FROM t ORDER BY n, id",
     "SELECT id % 1 AS k, string_agg(DISTINCT n::text, ',') AS texts, array_agg(DISTINCT 9 - id)::text AS ids FROM t GROUP BY 1",
     "SELECT id, count(*) OVER (PARTITION BY id % 1 ORDER BY price RANGE 0.495 PRECEDING) AS v FROM t",

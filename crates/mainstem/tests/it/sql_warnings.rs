@@ -52,14 +52,23 @@ fn syntax_that_postgresql_reads_differently_is_named() {
         ("WITH q AS (SELECT n FROM o ORDER BY n) SELECT * FROM q LIMIT 1", "has no effect"),
         ("CREATE MATERIALIZED VIEW v AS SELECT n FROM (SELECT n FROM o ORDER BY n) q", "has no effect"),
         ("SELECT n FROM (SELECT n FROM o ORDER BY n LIMIT 1) q ORDER BY n", ""),
-        ("SELECT coalesce(n, 0) AS n FROM o ORDER BY n IS NULL", "rename the alias"),
-        ("SELECT DISTINCT ON (n) abs(n) AS n FROM o", "rename the alias"),
+        ("SELECT coalesce(n, 0) AS n FROM o ORDER BY n IS NULL", ""),
+        ("SELECT DISTINCT ON (n) abs(n) AS n FROM o", ""),
         ("SELECT abs(n) AS n FROM o ORDER BY n", ""),
     ];
     for (script, wanted) in cases {
         let found = warnings(&node, script);
         let is_right = found.contains(wanted) && found.is_empty() == wanted.is_empty();
         assert!(is_right, "{script}: {found}");
+    }
+    // Before version 16, PostgreSQL needs a name for each subquery, so it can't judge these.
+    #[rustfmt::skip]
+    let unnamed = [
+        ("SELECT -n AS n FROM (SELECT n FROM o UNION ALL SELECT 2) ORDER BY n + 0 LIMIT 1", r#"{"n":-1}"#),
+        ("SELECT * FROM (SELECT 2 AS m, n FROM o) JOIN (SELECT 3 AS k, n FROM o) USING (n)", r#"{"n":1,"m":2,"k":3}"#),
+    ];
+    for (script, wanted) in unnamed {
+        check(&node, script, &[wanted]);
     }
     let growing = "WITH RECURSIVE r AS (SELECT 1.0 AS x UNION ALL SELECT x * 1.25 FROM r WHERE x < 2) SELECT * FROM r";
     check_error(&node, growing, "more digits than its first part");

@@ -1,4 +1,4 @@
-//! Corrects the syntax whose meaning depends on the columns in `FROM`. It learns those by planning each table alone, and only if it must.
+//! Corrects the syntax whose meaning depends on the columns in `FROM`. It learns those by planning `SELECT *` of the tables, and only if it must.
 //!
 //! - After `USING`, `*` shows the join columns first.
 //! - If an alias has the name of a column, an expression in `ORDER BY` means the column, and a plain name means the alias. DataFusion can't
@@ -11,7 +11,7 @@ use datafusion::common::Result;
 use datafusion::logical_expr::{self as logical, LogicalPlan, LogicalPlanBuilder};
 use datafusion::sql::sqlparser::ast::{
     Distinct, Expr, Ident, JoinConstraint, JoinOperator, OrderByKind, Query, Select, SelectItem,
-    SetExpr, TableFactor, TableWithJoins, VisitorMut, WildcardAdditionalOptions, With,
+    SetExpr, TableAlias, TableFactor, TableWithJoins, VisitorMut, WildcardAdditionalOptions, With,
 };
 use mainstem_syntax::statement::{Name, call, generated, normal, with_names};
 use mainstem_syntax::walk;
@@ -90,6 +90,24 @@ fn has_using(joined: &mut TableWithJoins) -> bool {
     constraints.any(|it| matches!(it.1, JoinConstraint::Using(_) | JoinConstraint::Natural))
 }
 
+/// The columns that replace `*` need the name of their table.
+fn name_subqueries(from: &mut [TableWithJoins]) {
+    let tables = from.iter_mut().flat_map(|joined| {
+        let others = joined.joins.iter_mut().map(|it| &mut it.relation);
+        std::iter::once(&mut joined.relation).chain(others)
+    });
+    for (number, table) in tables.enumerate() {
+        if let TableFactor::Derived { alias, .. } = table {
+            alias.get_or_insert_with(|| TableAlias {
+                explicit: true,
+                name: quoted(&format!("subquery {number}")),
+                columns: Vec::new(),
+                at: None,
+            });
+        }
+    }
+}
+
 /// The last part of each name in an expression.
 fn names(expr: &Expr) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
@@ -129,6 +147,14 @@ impl Scopes<'_> {
         (self.probe)(&query)
     }
 
+    fn names_in(&self, from: &[TableWithJoins]) -> Option<Vec<String>> {
+        let mut query = generated("SELECT * FROM t").ok()?;
+        if let SetExpr::Select(select) = &mut *query.body {
+            select.from = from.to_vec();
+        }
+        self.names_of(query)
+    }
+
     fn of_table(&self, table: &TableFactor) -> Option<Columns> {
         if let TableFactor::NestedJoin {
             table_with_joins,
@@ -137,11 +163,10 @@ impl Scopes<'_> {
         {
             return self.of_joins(table_with_joins);
         }
-        let (name, mut query) = (name_of(table)?, generated("SELECT * FROM t").ok()?);
-        if let SetExpr::Select(select) = &mut *query.body {
-            select.from[0].relation = table.clone();
-        }
-        let names = self.names_of(query)?.into_iter();
+        let (name, relation, joins) = (name_of(table)?, table.clone(), Vec::new());
+        let names = self
+            .names_in(&[TableWithJoins { relation, joins }])?
+            .into_iter();
         Some(names.map(|it| (it.clone(), column(&name, &it))).collect())
     }
 
@@ -199,6 +224,7 @@ impl Scopes<'_> {
         if !select.projection.iter().any(is_star) || !select.from.iter_mut().any(has_using) {
             return;
         }
+        name_subqueries(&mut select.from);
         let Some(columns) = self.columns(&select.from) else {
             return;
         };
@@ -248,8 +274,8 @@ impl Scopes<'_> {
                 continue;
             }
             let known =
-                columns.get_or_insert_with(|| self.columns(&select.from).unwrap_or_default());
-            if known.iter().any(|it| it.0 == name) {
+                columns.get_or_insert_with(|| self.names_in(&select.from).unwrap_or_default());
+            if known.contains(&name) {
                 *alias = Ident::with_quote('"', format!("{name}{MARK}"));
                 for key in keys.iter_mut().filter(|it| is_name(it, &name)) {
                     **key = if distinct > 0 {

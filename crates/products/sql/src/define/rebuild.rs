@@ -426,9 +426,6 @@ pub(super) fn has_same_columns(old: &QueryInput, new: &QueryInput) -> bool {
     read.eq(new.columns.iter().map(|at| now.fields().get(*at)))
 }
 
-#[cfg(test)]
-mod tests;
-
 /// True if a column that the plans use keeps its values, but compares them by other rules.
 fn has_other_domain(old: &QueryInput, new: &QueryInput) -> bool {
     let pairs = old.columns.iter().zip(&new.columns);
@@ -442,3 +439,6 @@ fn has_other_domain(old: &QueryInput, new: &QueryInput) -> bool {
         was.column_type != now.column_type && was.column_type.base() == now.column_type.base()
     })
 }
+
+#[cfg(test)]
+mod tests;
