@@ -31,10 +31,6 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: "26"
-      - uses: actions/setup-go@v6
-        with:
-          go-version-file: interop/franz-go/go.mod
-          cache-dependency-path: interop/franz-go/go.sum
       - run: rustup toolchain install
       - run: .ci/run
       - uses: actions/upload-artifact@v6
