@@ -22,7 +22,7 @@ mod write;
 use arrow::datatypes::{DataType, IntervalUnit, TimeUnit};
 
 pub use read::{ColumnReader, read_integer, read_time};
-pub use write::{RowWriter, with_time, write_double, write_integer, write_null};
+pub use write::{RowWriter, with_time, write_double, write_integer, write_null, write_text};
 
 /// The first byte of every key in the state.
 pub const VERSION: u8 = 1;

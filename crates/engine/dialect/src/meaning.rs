@@ -69,7 +69,9 @@ use serde::{Deserialize, Serialize};
 pub(crate) use aliases::ColumnAliases;
 pub use average::{is_rounded, rounded_average};
 pub(crate) use domains::TextOperators;
-pub use domains::{ResultTypes, declare_domains, mark_domains, representatives};
+pub use domains::{
+    LONG_AVERAGE, LONG_SUM, LongSum, ResultTypes, declare_domains, mark_domains, representatives,
+};
 pub use doubles::NORMAL;
 pub(crate) use filters::physical_rules;
 pub use intervals::{durations_in_days, respelled_length, stored_as};
@@ -276,7 +278,14 @@ async fn plan_once(
         corrected = series::with_column_names(&corrected, false).unwrap_or(corrected);
     }
     let renamed = series::with_column_names(&corrected, true);
-    let mut written = planner.statement_to_plan(statement(corrected)).await;
+    let mut written = planner
+        .statement_to_plan(statement(corrected.clone()))
+        .await;
+    if written.is_err()
+        && let Some(lenient) = domains::for_long_numbers(planner, &corrected)
+    {
+        written = lenient.statement_to_plan(statement(corrected)).await;
+    }
     // Only as a second try, because the new name could hide a column of another table.
     if let (Err(_), Some(renamed)) = (&written, renamed) {
         written = planner.statement_to_plan(statement(renamed)).await;

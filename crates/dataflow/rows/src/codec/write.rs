@@ -71,7 +71,9 @@ impl Values {
             }
             Self::Decimal(values) if values.is_valid(row) => write_integer(values.value(row), out),
             Self::Double(values) if values.is_valid(row) => write_double(values.value(row), out),
-            Self::Text(values) if values.is_valid(row) => text(values.value(row).as_bytes(), out),
+            Self::Text(values) if values.is_valid(row) => {
+                write_text(values.value(row).as_bytes(), out);
+            }
             Self::Interval(values) if values.is_valid(row) => {
                 let it = values.value(row);
                 let (months, days) = (it.months.into(), it.days.into());
@@ -83,12 +85,12 @@ impl Values {
             Self::List(lists, values) if lists.is_valid(row) => {
                 let mut parts = Vec::new();
                 elements(lists, row).for_each(|at| values.write(at, &mut parts));
-                text(&parts, out);
+                write_text(&parts, out);
             }
             Self::Row(rows, fields) if rows.is_valid(row) => {
                 let mut parts = Vec::new();
                 fields.write(row, &mut parts);
-                text(&parts, out);
+                write_text(&parts, out);
             }
             _ => out.push(NULL),
         }
@@ -208,7 +210,7 @@ pub fn with_time(before: &[u8], time: i64, after: &[u8]) -> Vec<u8> {
     bytes
 }
 
-fn text(value: &[u8], out: &mut Vec<u8>) {
+pub fn write_text(value: &[u8], out: &mut Vec<u8>) {
     out.push(PRESENT);
     let mut rest = value;
     // Most texts in keys are too short to pay for a call.

@@ -11,6 +11,8 @@ mod distinct_lists;
 mod expressions;
 mod groups;
 mod keys;
+mod long_numbers;
+mod long_sum;
 mod markers;
 mod numbers;
 mod texts;
@@ -28,12 +30,15 @@ use datafusion::logical_expr::{
     Distinct, DistinctOn, Expr, Join, JoinConstraint, LogicalPlan, LogicalPlanBuilder, SortExpr,
 };
 use datafusion::prelude::SessionContext;
+use datafusion::sql::sqlparser::ast;
 use mainstem_rows::schema::{self, ColumnType, Domain};
 use mainstem_rows::shape::element_type;
 
 use self::comparisons::{Known, Operand, compare, shared_type};
 pub use self::groups::representatives;
 use self::keys::Purpose;
+pub use self::long_numbers::{LONG_AVERAGE, LONG_SUM};
+pub use self::long_sum::LongSum;
 pub(crate) use self::markers::TextOperators;
 pub use self::markers::mark_domains;
 pub(super) use self::markers::{install, respell};
@@ -77,6 +82,20 @@ pub fn declare_domains<'a>(
     }
     let state = context.state_ref();
     state.write().config_mut().set_extension(Arc::new(declared));
+}
+
+/// A planner that takes `sum` and its like of a BIGNUMERIC. `None` if the query can't have one.
+pub(super) fn for_long_numbers(state: &SessionState, query: &ast::Query) -> Option<SessionState> {
+    let long = ColumnType::from(Domain::Numeric);
+    let declared = state.config().get_extension::<DeclaredDomains>();
+    let mut types = declared
+        .iter()
+        .flat_map(|it| it.0.values())
+        .flat_map(BTreeMap::values);
+    let is_declared =
+        types.any(|it| *it == long || matches!(it, ColumnType::Array(items) if **items == long));
+    (is_declared || markers::has_cast(query, &Domain::Numeric))
+        .then(|| long_numbers::lenient(state).ok())?
 }
 
 pub(super) fn correct(
@@ -154,7 +173,11 @@ impl Typer<'_> {
             for (input, types) in node.inputs().into_iter().zip(&inputs) {
                 self.note(input.schema(), types);
             }
-            let (node, types) = self.node(node, inputs)?;
+            let (mut node, types) = self.node(node, inputs)?;
+            // DataFusion has taken a column such as `coalesce(price, 0)` for a number.
+            if types.contains(&Some(Domain::Numeric.into())) {
+                node = node.recompute_schema()?;
+            }
             // The right side of a LATERAL join names these.
             self.note(node.schema(), &types);
             if let LogicalPlan::RecursiveQuery(query) = &node {
@@ -220,7 +243,10 @@ impl Typer<'_> {
             LogicalPlan::Distinct(Distinct::On(on)) => types = self.distinct_on(on, &names)?,
             LogicalPlan::Sort(sort) => self.sort(&mut sort.expr, &schema)?,
             LogicalPlan::Join(join) => self.join(join, &schema)?,
-            LogicalPlan::Union(union) => types = united(&union.inputs, &inputs),
+            LogicalPlan::Union(union) => {
+                long_numbers::unite(union, &mut inputs)?;
+                types = united(&union.inputs, &inputs);
+            }
             LogicalPlan::SubqueryAlias(_) | LogicalPlan::RecursiveQuery(_) => {
                 types = inputs.swap_remove(0);
             }

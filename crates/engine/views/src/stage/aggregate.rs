@@ -74,8 +74,8 @@ impl AggregateCall {
         let name = |at: Option<usize>| at.map(|at| schema.field(at).name().as_str());
         let function = match self.function {
             TotalFunction::Count => "count",
-            TotalFunction::Sum => "sum",
-            TotalFunction::Average { .. } => "avg",
+            TotalFunction::Sum | TotalFunction::Long { is_average: false } => "sum",
+            TotalFunction::Average { .. } | TotalFunction::Long { .. } => "avg",
             TotalFunction::Min => "min",
             TotalFunction::Max => "max",
             TotalFunction::Sketch => "approx_distinct",

@@ -1,7 +1,7 @@
 //! Partial results of aggregates. Each but the sketch and a picked row can take back a value exactly, so a group's rows needn't be stored.
 
 use datafusion::arrow::datatypes::DataType;
-use mainstem_dialect::meaning::rounded_average;
+use mainstem_dialect::meaning::{LongSum, rounded_average};
 use mainstem_rows::codec::{self, ColumnEncoding, Corrupt};
 
 use super::histogram::Histogram;
@@ -20,6 +20,10 @@ pub enum TotalFunction {
         digits: u8,
         /// Each argument is the sum of as many values as its factor says.
         adds_sums: bool,
+    },
+    /// `sum` or `avg` of BIGNUMERICs.
+    Long {
+        is_average: bool,
     },
     Min,
     Max,
@@ -45,6 +49,7 @@ impl std::fmt::Debug for TotalFunction {
             Self::Count => "Count",
             Self::Sum => "Sum",
             Self::Average { .. } => "Average",
+            Self::Long { .. } => "Long",
             Self::Min => "Min",
             Self::Max => "Max",
             Self::Sketch => "Sketch",
@@ -69,6 +74,7 @@ pub(super) enum Total {
         count: i64,
         sum: Real,
     },
+    Long(Box<LongSum>),
     /// The smallest value as bytes. For `max`, the bytes are inverted.
     Best(Option<Vec<u8>>),
     Sketch(Sketch),
@@ -82,6 +88,7 @@ impl Total {
     pub(super) fn new(function: TotalFunction, argument: Option<ColumnEncoding>) -> Self {
         match (function, argument) {
             (TotalFunction::Count, _) => Self::Count(0),
+            (TotalFunction::Long { .. }, _) => Self::Long(Box::default()),
             (TotalFunction::Sketch, _) => Self::Sketch(Sketch::Hashes(Vec::new())),
             (TotalFunction::Min | TotalFunction::Max, _) => Self::Best(None),
             (TotalFunction::Variance { .. }, _) => Self::Moments(Box::default()),
@@ -122,6 +129,7 @@ impl Total {
                 *count += more;
                 sum.merge(&part);
             }
+            (Self::Long(sum), Self::Long(part)) => sum.merge(*part),
             (Self::Best(best), Self::Best(other)) => {
                 *best = best.take().into_iter().chain(other).min();
             }
@@ -136,6 +144,11 @@ impl Total {
             Self::Count(count) => read_i64(count, bytes),
             Self::Exact { count, sum } => sum.read(read_i64(count, bytes)?),
             Self::Real { count, sum } => sum.read(read_i64(count, bytes)?),
+            Self::Long(sum) => {
+                let (json, rest) = read_bytes(bytes)?;
+                **sum = json.and_then(LongSum::from_json).ok_or(Corrupt)?;
+                Ok(rest)
+            }
             Self::Sketch(sketch) => sketch.read(bytes),
             Self::Moments(moments) => moments.read(bytes),
             Self::Histogram(histogram) => histogram.read(bytes),
@@ -164,6 +177,7 @@ impl Total {
                 codec::write_integer((*count).into(), out);
                 sum.write(out);
             }
+            Self::Long(sum) => write_bytes(Some(sum.to_json().as_bytes()), out),
             Self::Sketch(sketch) => sketch.write(out),
             Self::Moments(moments) => moments.write(out),
             Self::Histogram(histogram) => histogram.write(out),
@@ -192,6 +206,12 @@ impl Total {
             | Self::Best(None)
             | Self::Picked(None) => {
                 codec::write_null(out);
+            }
+            Self::Long(sum) => {
+                match sum.result(function == TotalFunction::Long { is_average: true })? {
+                    Some(number) => codec::write_text(number.as_bytes(), out),
+                    None => codec::write_null(out),
+                }
             }
             Self::Moments(moments) => write_number(moments.result(function)?, data_type, out),
             Self::Histogram(histogram) => write_number(histogram.result(function), data_type, out),

@@ -10,7 +10,7 @@ use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{
     Aggregate, Distinct, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, SortExpr,
 };
-use mainstem_dialect::meaning::is_rounded;
+use mainstem_dialect::meaning::{LONG_AVERAGE, LONG_SUM, is_rounded};
 use mainstem_dialect::tree::PlanTree;
 use mainstem_rows::codec::ColumnEncoding;
 use mainstem_syntax::error::SqlError;
@@ -111,6 +111,8 @@ pub(super) fn call(expr: &Expr, schema: &DFSchema, may_sketch: bool) -> Option<P
             },
             adds_sums: false,
         },
+        LONG_SUM => TotalFunction::Long { is_average: false },
+        LONG_AVERAGE => TotalFunction::Long { is_average: true },
         "min" if is_plain => TotalFunction::Min,
         "max" if is_plain => TotalFunction::Max,
         _ => return None,

@@ -8,12 +8,12 @@ use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{Expr, cast, lit, when};
 use mainstem_rows::schema::{ColumnType, Domain};
 
-use super::Typer;
 use super::comparisons::{Known, Operand, chosen, compare, inherited, search};
 use super::expressions::purpose_of;
 use super::keys::Purpose;
 use super::numbers::Real;
 use super::texts::{BytesAs, TextMap};
+use super::{Typer, long_numbers};
 use crate::builtin::{gives_jsonb, named};
 use crate::meaning::kernel::Kernel;
 use crate::meaning::quoted::text_of;
@@ -42,7 +42,7 @@ pub(super) fn call(
         Some(json @ (Domain::Json | Domain::Jsonb)) => of_json(call, json),
         Some(Domain::Bytea) => of_bytes(call)?,
         Some(Domain::Numeric) if call.name() == "to_json" => {
-            Some((call.args[0].clone(), Known::default()))
+            Some((long_numbers::to_json(&call.args[0])?, Known::default()))
         }
         _ => None,
     };

@@ -132,6 +132,17 @@ pub(super) fn shared_type(values: &[(Option<&ColumnType>, bool)]) -> Option<Colu
 
 /// Respells the constants among the results of a choice, and returns its type.
 pub(super) fn chosen(all: &mut [Operand<'_>], schema: &DFSchema) -> Result<Known> {
+    let is_long = |it: &Operand<'_>| it.known.is(&Domain::Numeric);
+    let is_number = |it: &Operand<'_>| {
+        let own = type_of(it.value, schema);
+        own.is_integer() || own.is_decimal() || own.is_null()
+    };
+    if all.iter().any(is_long) && all.iter().all(|it| is_long(it) || is_number(it)) {
+        for operand in all.iter_mut().filter(|it| !is_long(it)) {
+            TextMap::Canonical(Domain::Numeric, Invalid::Error).wrap(operand.value)?;
+        }
+        return Ok(Known::of(Some(Domain::Numeric)));
+    }
     let values = all
         .iter()
         .map(|it| (it.known.column_type.as_ref(), is_constant(it.value)));

@@ -18,7 +18,7 @@ use super::keys::Purpose;
 use super::markers::{Pending, typed};
 use super::numbers::{Arithmetic, Real};
 use super::texts::{BytesAs, Invalid, TextMap};
-use super::{Typer, calls, groups};
+use super::{Typer, calls, groups, long_numbers};
 use crate::builtin::named;
 use crate::meaning::kernel::Kernel;
 use crate::meaning::rewrite::type_of;
@@ -46,6 +46,11 @@ impl Typer<'_> {
     fn part(&self, expr: &mut Expr, parts: &[Known], schema: &DFSchema) -> Result<Known> {
         if let Some((Pending(op), _)) = Pending::of(expr) {
             return pending(*op, expr, parts);
+        }
+        if long_numbers::resolve(expr, parts)? {
+            // A window may still be ordered by another domain.
+            groups::call(expr, parts)?;
+            return Ok(Known::of(Some(Domain::Numeric)));
         }
         if typed(expr).is_some() {
             return Ok(parts[0].clone());
@@ -151,6 +156,11 @@ fn with_domains(expr: &mut Expr, parts: &[Known], schema: &DFSchema) -> Result<K
             it.case_insensitive |= has_own_case && ignores_case;
         }
         Expr::Case(case) => return choice(case, parts, schema),
+        Expr::Negative(value) if parts[0].is(&Domain::Numeric) => {
+            let sides = vec![lit("0"), std::mem::take(&mut **value)];
+            *expr = Arithmetic::Numeric(Operator::Minus).call(sides, DataType::Utf8);
+            return Ok(parts[0].clone());
+        }
         Expr::Negative(_) if parts[0].is(&Domain::Real) => return Ok(parts[0].clone()),
         Expr::Cast(Cast { expr: value, field }) | Expr::TryCast(TryCast { expr: value, field }) => {
             match (parts[0].domain(), field.data_type()) {
@@ -263,6 +273,12 @@ fn binary(expr: &mut Expr, parts: &[Known], schema: &DFSchema) -> Result<Known> 
             }
         }
         Operator::RegexIMatch | Operator::RegexNotIMatch => both[0].pad()?,
+        // DataFusion has taken a side such as `coalesce(price, 0)` for a number.
+        op if op.is_numerical_operators() && parts.iter().any(|it| it.is(&Domain::Numeric)) => {
+            let sides = [left, right].map(|it| std::mem::take(&mut **it));
+            *expr = Arithmetic::Numeric(op).call(sides.into(), DataType::Utf8);
+            return Ok(Known::of(Some(Domain::Numeric)));
+        }
         _ => {
             both.retain(|it| it.known.is(&Domain::Real));
             both.iter_mut().for_each(|it| Real::Exact.wrap(it.value));

@@ -48,6 +48,16 @@ pub(super) fn is_marker(expr: &Expr) -> bool {
         || Pending::of(expr).is_some()
 }
 
+/// True if a query whose domains are marked has a cast to this one.
+pub(super) fn has_cast(query: &ast::Query, domain: &Domain) -> bool {
+    let marked = text(&serde_json::json!(domain).to_string());
+    let found = walk::expressions(query, |expr| match *expr == marked {
+        true => ControlFlow::Break(()),
+        false => ControlFlow::Continue(()),
+    });
+    found.is_break()
+}
+
 /// The value and the domain of a cast's marker.
 pub(super) fn typed(expr: &Expr) -> Option<(&Expr, Domain)> {
     match expr {

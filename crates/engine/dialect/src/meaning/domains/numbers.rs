@@ -113,7 +113,7 @@ fn of_bits(left: &str, op: Operator, right: &str) -> Result<String> {
     Ok(bits.map(char::from).collect())
 }
 
-fn of_numbers(left: &str, op: Operator, right: &str) -> Result<String> {
+pub(super) fn of_numbers(left: &str, op: Operator, right: &str) -> Result<String> {
     let parse = |text: &str| {
         let invalid = || exec_datafusion_err!("'{text:.60}' isn't a number");
         let plain = numeric(text).ok_or_else(invalid)?;
@@ -123,10 +123,8 @@ fn of_numbers(left: &str, op: Operator, right: &str) -> Result<String> {
         }
     };
     let (left, right) = (parse(left)?, parse(right)?);
-    let (one, other) = match (left.parse::<BigDecimal>(), right.parse::<BigDecimal>()) {
-        (Ok(one), Ok(other)) => (one, other),
-        _ if left == "NaN" || right == "NaN" => return Ok("NaN".to_owned()),
-        _ => return exec_err!("{op} takes no infinite BIGNUMERIC"),
+    let (Ok(one), Ok(other)) = (left.parse::<BigDecimal>(), right.parse::<BigDecimal>()) else {
+        return of_special(&left, op, &right);
     };
     let scales = [&one, &other].map(BigDecimal::fractional_digit_count);
     let finer = scales[0].max(scales[1]);
@@ -146,6 +144,24 @@ fn of_numbers(left: &str, op: Operator, right: &str) -> Result<String> {
     };
     let rounded = result.with_scale_round(scale, RoundingMode::HalfUp);
     Ok(rounded.to_plain_string())
+}
+
+/// With NaN or an infinity on one side, only the sign of the other matters.
+fn of_special(left: &str, op: Operator, right: &str) -> Result<String> {
+    let [one, other] = [left, right].map(|text| match text.parse::<BigDecimal>() {
+        Ok(finite) => f64::from(finite.cmp(&BigDecimal::zero()) as i8),
+        Err(_) => text.parse().unwrap_or(f64::NAN),
+    });
+    let result = match op {
+        Operator::Plus => one + other,
+        Operator::Minus => one - other,
+        Operator::Multiply => one * other,
+        _ if other == 0.0 && !one.is_nan() => return Err(ArrowError::DivideByZero.into()),
+        Operator::Modulo if one.is_finite() && !other.is_nan() => return Ok(left.to_owned()),
+        Operator::Modulo => f64::NAN,
+        _ => one / other + 0.0,
+    };
+    Ok(result.to_string().replace("inf", "Infinity"))
 }
 
 /// PostgreSQL estimates the size of a quotient from the first groups of four digits.

@@ -92,6 +92,9 @@ impl Aggregate {
                     sum.add(value, times);
                 }
             }
+            (Total::Long(sum), Argument::Long(values)) if values.is_valid(row) => {
+                sum.add(values.value(row), weight);
+            }
             (Total::Moments(moments), Argument::Real(values)) => {
                 values[row]
                     .into_iter()

@@ -2,7 +2,7 @@
 
 use std::cell::{RefCell, RefMut};
 
-use datafusion::arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch};
+use datafusion::arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, StringArray};
 use datafusion::arrow::compute::{SortOptions, cast};
 use datafusion::arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type};
 use datafusion::arrow::error::ArrowError;
@@ -15,6 +15,7 @@ pub(super) enum Argument {
     Any,
     Exact(Vec<Option<i128>>),
     Real(Vec<Option<f64>>),
+    Long(StringArray),
     /// The column decides only which rows count.
     Present(ArrayRef),
     Ordered(RowWriter, ArrayRef),
@@ -87,6 +88,9 @@ impl Aggregate {
             let column = rows.column(at);
             let argument = match (call.function, column.data_type()) {
                 (TotalFunction::Count, _) => Argument::Present(column.clone()),
+                (TotalFunction::Long { .. }, _) => {
+                    Argument::Long(cast(column, &DataType::Utf8)?.as_string().clone())
+                }
                 (TotalFunction::Min | TotalFunction::Max | TotalFunction::Sketch, _) => {
                     Argument::Ordered(RowWriter::new([column])?, column.clone())
                 }
