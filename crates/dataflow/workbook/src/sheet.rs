@@ -11,7 +11,7 @@ use crate::error::WorkbookError;
 use crate::limits::SHEETS_SHOWN;
 use crate::merges::Merges;
 use crate::row::{Cell, Row};
-use crate::totals::is_total;
+use crate::totals::{ColumnSums, is_total};
 
 pub(crate) struct Rows<'a> {
     reader: XlsxCellReader<'a, Input>,
@@ -24,6 +24,7 @@ pub(crate) struct Rows<'a> {
     has_empty_cells: bool,
     /// The indexes of the rows with totals.
     totals: BTreeSet<u32>,
+    sums: ColumnSums,
     merges: Merges,
     findings: Findings,
 }
@@ -57,6 +58,7 @@ impl<'a> Rows<'a> {
             has_ended: false,
             has_empty_cells: false,
             totals,
+            sums: ColumnSums::default(),
             merges: Merges::new(merged),
             findings,
         })
@@ -73,7 +75,10 @@ impl<'a> Rows<'a> {
             if bytes > self.options.row_bytes_max {
                 return Err(WorkbookError::RowTooLong { row: row.number() });
             } else if !row.cells.is_empty() && !self.totals.contains(&row.index) {
-                return Ok(Some(row));
+                match self.sums.add(&row) {
+                    Some(column) => self.findings.add(Problem::Total, (row.index, column)),
+                    None => return Ok(Some(row)),
+                }
             }
         }
         Ok(None)

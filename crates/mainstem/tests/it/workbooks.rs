@@ -149,6 +149,8 @@ const VALUES: &[Case<'_>] = &[
     ("a,b / 1,#N/A / 2,#DIV/0! / 3,4", "", Some("{'a':1,'b':null} {'a':2,'b':null} {'a':3,'b':4}"), "cell B2 and 1 more have an error"),
     ("a,b / 1,<c><f>A2*2</f><v>2</v></c> / 2,", "", Some("{'a':1,'b':2} {'a':2,'b':null}"), ""),
     ("a,b / x,1 / y,2 / Sum,<c><f>SUM(B2:B3)</f><v>3</v></c>", "", Some("{'a':'x','b':1} {'a':'y','b':2}"), "cell B4 has the total of a column"),
+    ("a,b / x,0.1 / y,0.2 / Total:,0.3", "", Some("{'a':'x','b':0.1} {'a':'y','b':0.2}"), "cell B4 has the total of a column"),
+    ("a,b / x,1 / y,2 / Total,4", "", Some("{'a':'x','b':1} {'a':'y','b':2} {'a':'Total','b':4}"), ""),
     ("a / 0.1 / 0.2 / <c><f>SUBTOTAL(109&#44;T[a])</f><v>0.3</v></c>", "", Some("{'a':0.1} {'a':0.2}"), "cell A4 has the total"),
     ("a,b / 1,1 / 1,<c><f>SUM(A2:A3)</f><v>2</v></c>", "", Some("{'a':1,'b':1} {'a':1,'b':2}"), ""),
     ("a,b / <c><f>SUBTOTAL(103&#44;B$2:B2)</f><v>1</v></c>,x", "", Some("{'a':1,'b':'x'}"), ""),
