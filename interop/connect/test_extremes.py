@@ -1,6 +1,6 @@
 """The extreme values of every type, from `type_rows.py`, through `CREATE SOURCE` to a query, a view, each database and the lake.
 
-The lists below name the types that don't arrive whole, with the number of values that do. Any other loss, or a warning, is a failure.
+The lists below name the types that SQL doesn't show as the database does. Any other difference, or a warning, is a failure.
 """
 
 import sqlite3
@@ -13,21 +13,14 @@ from harness import DIR
 from test_sources import source
 from test_types import Client
 
-# The source makes them NULL, and its readers warn.
-NULLED = {"numeric: NaN, infinity", "date: zero"}
-# SQL warns of a value of these.
-WARNED = NULLED | {"date", "timestamp: after 294246", "integer[][]", "numeric[]"}
+# SQL's type lacks a value of these, and warns of its stand-in. Each sink of the whole source has the value.
+WARNED = {"date", "timestamp: after 294246", "integer[][]"}
 # SQL has the same value in another spelling.
 RESPELLED = {"money", "bit(1)", "interval", "hstore into text"}
-# The other values are dead letters.
-REFUSED = {
-    ("postgres", "mariadb"): {"real": 3, "double precision": 3, "numeric": 1, "date": 2, "timestamp": 1, "timestamp: after 294246": 0, "timestamp(3)": 2, "timestamptz": 1},
-    ("postgres", "iceberg"): {"time": 2},
-}
 
 
 @pytest.mark.parametrize("kind", ["postgres", "mariadb"])
-def test_no_other_value_costs_its_row(request, node, postgres, mariadb, eventually, kind):
+def test_no_value_costs_its_row(request, node, postgres, mariadb, eventually, kind):
     server, rows = request.getfixturevalue(kind), {"postgres": type_rows.POSTGRES, "mariadb": type_rows.MARIADB}[kind]
     tables = {f"t{number}": row for number, row in enumerate(rows)}
     postgres.sql(type_rows.DEFINITIONS)
@@ -56,11 +49,19 @@ def test_no_other_value_costs_its_row(request, node, postgres, mariadb, eventual
     }
     for target, (options, count) in targets.items():
         node.sql(f"CREATE SINK to_{target} FROM shop WITH (connector = '{target}', {options})")
-        expected = {row.name: len(row.values) for row in rows} | REFUSED.get((kind, target), {})
+        expected = {row.name: len(row.values) for row in rows}
         eventually(target, lambda count=count: {row.name: count(name) for name, row in tables.items()}, expected, seconds=90)
+        node.run("reconcile", f"to_{target}")
+    if kind == "postgres":
+        for name, row in tables.items():
+            text = f"SELECT id, v::text FROM {name} ORDER BY id"
+            assert row.name in RESPELLED or postgres.sql(text, "copy") == postgres.sql(text), row.name
+        clock = next(name for name, row in tables.items() if row.name == "time")
+        stored = lake.duck(lake.catalog(warehouse).load_table(f"shop.{clock}"), "SELECT v, mainstem_text_v FROM changes WHERE id = 2")
+        assert stored == [{"v": None, "mainstem_text_v": "24:00:00"}]
 
     client, judge = Client(f"postgresql://{node.psql_address}"), Client(postgres.url())
-    whole = {name: row for name, row in tables.items() if row.name not in (WARNED if kind == "postgres" else NULLED)}
+    whole = {name: row for name, row in tables.items() if row.name not in WARNED or kind == "mariadb"}
     for name, row in whole.items():
         found = client.rows(f"SELECT id, v FROM shop.{name}")
         assert len(found) == len(row.values), row.name

@@ -368,7 +368,7 @@ def test_a_rebuild_repairs_a_captured_table_and_the_copy_of_a_database(node, pos
     assert "repaired keys: 0," in rebuild(node, "shop")
 
 
-@against(DATABASES)
+@against([*DATABASES, "lake", "rest", "redis"])
 def test_the_null_group_is_in_the_table(node, target, eventually):
     cities = "SELECT nullif(city, 'Oslo') AS city, sum(amount) AS total FROM orders GROUP BY 1"
     shop = Shop(node, target, eventually, cities)
@@ -379,9 +379,11 @@ def test_the_null_group_is_in_the_table(node, target, eventually):
     ]:
         shop.order(5)
         shop.settle(f"new rows before {query}")
-        node.run("reconcile", "s")
+        if target.kind != "redis":
+            node.run("reconcile", "s")
         assert shop.replace(query) == ""
         shop.settle(query)
-    target.sql("UPDATE copy SET total = -1")
-    rebuild(node, "s")
-    shop.settle("the repair")
+    if target.kind in DATABASES:
+        target.sql("UPDATE copy SET total = -1")
+        rebuild(node, "s")
+        shop.settle("the repair")

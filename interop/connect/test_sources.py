@@ -279,7 +279,7 @@ def test_mariadb_gets_its_grant_from_the_error(mariadb, node):
 DIFFERENCES = {
     "postgres": (
         [
-            'CREATE TABLE t (id int PRIMARY KEY, code char(4), name text COLLATE "en-x-icu", plain text COLLATE "C", lost numeric(5,2), twice int GENERATED ALWAYS AS (id * 2) STORED)',
+            'CREATE TABLE t (id int PRIMARY KEY, code char(4), name text COLLATE "en-x-icu", plain text COLLATE "C", odd numeric(5,2), twice int GENERATED ALWAYS AS (id * 2) STORED)',
             "INSERT INTO t VALUES (1, 'a', 'a', 'a', 'NaN'), (2, 'b', 'B', 'B', 1)",
         ],
         [
@@ -292,13 +292,13 @@ DIFFERENCES = {
             ("SELECT max(length(name)) FROM {}t", None),
             ("SELECT count(DISTINCT name) FROM {}t", None),
             ("SELECT id FROM {}t ORDER BY plain LIMIT 1", None),
-            ("SELECT count(lost) FROM {}t", "can't hold"),
+            ("SELECT count(odd) FROM {}t", None),
             ("SELECT sum(twice) FROM {}t", None),
         ],
     ),
     "mariadb": (
         [
-            "CREATE TABLE t (id int PRIMARY KEY, code varchar(4), plain varchar(4) COLLATE utf8mb4_bin, lost date)",
+            "CREATE TABLE t (id int PRIMARY KEY, code varchar(4), plain varchar(4) COLLATE utf8mb4_bin, odd date)",
             "INSERT IGNORE INTO t VALUES (1, 'a', 'a', '0000-00-00'), (2, 'A', 'A', '2026-01-31')",
         ],
         [
@@ -310,7 +310,7 @@ DIFFERENCES = {
             ("SELECT count(nullif(code, 'a')) FROM {}t", None),
             ("SELECT count(DISTINCT lower(rtrim(code))) FROM {}t", None),
             ("SELECT count(DISTINCT plain) FROM {}t", None),
-            ("SELECT count(lost) FROM {}t", "can't hold"),
+            ("SELECT count(odd) FROM {}t", None),
         ],
     ),
 }

@@ -13,6 +13,7 @@ mod rest;
 mod routes;
 mod staging;
 mod surveyed;
+mod unfit;
 mod wanted;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -305,7 +306,11 @@ impl IcebergSink {
                 let table = NewTable {
                     schema,
                     partition_by,
-                    id_columns,
+                    id_columns: if settings.has_null_ids {
+                        &[]
+                    } else {
+                        id_columns
+                    },
                     properties: &settings.properties,
                 };
                 let created = self.lake.create(name, table).await.map_err(with_options)?;
@@ -446,7 +451,10 @@ impl Sink for IcebergSink {
                 return Ok(());
             };
             let Record { key, value, .. } = &replacement.shape;
-            let ids = Vec::from_iter(columns::Typed::of(key).fields().map(|it| it.0.to_owned()));
+            let ids = columns::Typed::of(key)
+                .fields()
+                .filter(|_| !self.settings.has_null_ids);
+            let ids = Vec::from_iter(ids.map(|it| it.0.to_owned()));
             let wanted = columns::schema(&[value]);
             let replaced = self
                 .lake

@@ -19,10 +19,13 @@ pub fn of_value(schema: Option<&Schema>, value: Value) -> Result<Vec<u8>, BadRec
     }
 }
 
-/// A key with a single field counts as that field, so the key `{"id": 7}` of a database row becomes `7`.
+/// A key with a single field counts as that field, so the key `{"id": 7}` of a database row becomes `7`. A NULL there becomes `[null]`.
 pub fn of_key(key: Datum) -> Result<Vec<u8>, BadRecord> {
     let schema = key.schema.as_deref();
     let (schema, value) = match (schema.map(Schema::fields), key.value) {
+        (Some([_]), Value::Struct(values)) if values == [Value::Null] => {
+            return Ok(b"[null]".into());
+        }
         (Some([field]), Value::Struct(mut values)) => {
             (Some(&*field.schema), values.pop().unwrap_or_default())
         }

@@ -79,6 +79,7 @@ pub fn write_plain(
     let writer = Writer {
         decimals,
         replaces_null: false,
+        writes_unfit: true,
     };
     writer.value(schema, value, out).map_err(BadRecord::new)
 }
@@ -93,7 +94,16 @@ pub fn read_typed(schema: &Schema, json: &[u8]) -> Result<Value, BadRecord> {
     let reader = Reader {
         replaces_null: false,
     };
-    Scanner::whole(json, |json| reader.value(schema, json)).map_err(BadRecord::new)
+    let text = || {
+        Scanner::whole(json, |json| {
+            json.string().map(|it| Value::String(it.into()))
+        })
+    };
+    match Scanner::whole(json, |json| reader.value(schema, json)) {
+        Err(_) if crate::unfit::is_allowed(schema) && json.starts_with(b"\"") => text(),
+        read => read,
+    }
+    .map_err(BadRecord::new)
 }
 
 struct JsonConverter {
@@ -132,6 +142,7 @@ fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, InvalidOption>
         writer: Writer {
             decimals,
             replaces_null,
+            writes_unfit: false,
         },
         printed: SchemaCache::default(),
         parsed: BTreeMap::new(),

@@ -113,6 +113,7 @@ impl JsonSchema {
             scalars: Writer {
                 decimals,
                 replaces_null: !config.boolean("ignore.default.for.nullables"),
+                writes_unfit: false,
             },
             leaves_objects_open: config.boolean("object.additional.properties"),
             follows_required: config.boolean("use.optional.for.nonrequired"),

@@ -20,6 +20,7 @@ mod primitive;
 mod protobuf;
 mod registry;
 mod transforms;
+pub mod unfit;
 
 use mainstem_plugin::{Converter, Plugin};
 

@@ -1,5 +1,6 @@
 //! Single values: how they are read from text, and how they go into and out of columns. The decoder and the functions share them.
 
+pub mod array;
 pub mod calendar;
 pub(crate) mod column;
 pub mod domain;

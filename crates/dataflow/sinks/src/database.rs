@@ -1,6 +1,6 @@
 //! Tables in SQL databases. Rows with a primary key replace each other, and can be deleted. Rows without one are only added.
 //!
-//! SQLite, PostgreSQL and MySQL behave in the same way. [`plan`] orders the changes, [`table`] writes the statements, [`commit`] runs them in a
+//! SQLite, PostgreSQL and MySQL behave in the same way. [`plan`] orders the changes, [`table`] and [`change_sql`] write the statements, [`commit`] runs them in a
 //! transaction, and a [`Driver`] talks to the database. [`tables`] is the writer on top of them.
 //!
 //! Positions are in the same database, and change in the same transaction as the rows. Each claim raises an epoch. The last statement of a commit
@@ -12,6 +12,7 @@ pub(crate) mod audit;
 pub(crate) mod capture;
 pub(crate) mod cell;
 pub(crate) mod certificate;
+mod change_sql;
 pub(crate) mod changes;
 pub(crate) mod claims;
 pub(crate) mod commit;
@@ -40,7 +41,9 @@ mod stored;
 pub(crate) mod survey;
 pub(crate) mod table;
 pub(crate) mod tables;
+mod text_columns;
 pub(crate) mod tls;
+pub(crate) mod unfit;
 mod writers;
 
 use std::time::Duration;

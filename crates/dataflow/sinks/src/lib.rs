@@ -31,6 +31,7 @@ pub use database::survey::ReadOnlyConnection;
 pub use database::table::{RowColumn, Table};
 pub use database::tables::Database;
 pub use database::tls::default_ssl_mode;
+pub use database::unfit::TEXT_PREFIX;
 pub use error::{POSITIONS_VERSION, RefusedRow, SinkError, check_version};
 pub use iceberg::{
     Append, AppendTarget, Lake, LakeOptions, NewTable, PartitionField, RemoteCatalog,

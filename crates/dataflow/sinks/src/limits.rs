@@ -113,3 +113,6 @@ pub const SQLITE_ROUNDED_PLACES: i32 = 20;
 pub(crate) const GLUE_NAME_BYTES_MAX: usize = 255;
 /// Its type, with the names of all nested fields.
 pub(crate) const GLUE_TYPE_BYTES_MAX: usize = 131_072;
+/// The type for any exact number in MySQL, and its digits after the point.
+pub const MYSQL_NUMERIC: &str = "DECIMAL(65,30)";
+pub(crate) const MYSQL_NUMERIC_PLACES: usize = 30;

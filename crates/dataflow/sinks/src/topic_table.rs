@@ -319,6 +319,9 @@ impl TopicTable {
         let rows = by_row(table, changes)?;
         let is_staging = self.is_refilling() && self.table()?.name != table.name;
         database.allow_null_keys((table, is_staging), &rows).await?;
+        database
+            .add_text_columns((table, is_staging), &Vec::from_iter(&rows))
+            .await?;
         if self.is_refilling() && positions.is_some() {
             database.forget_other_topics(&self.job).await?;
         }

@@ -287,7 +287,8 @@ impl SinkJob {
                 other => other.clone(),
             };
             let field = Field::new(field.name(), data_type, true);
-            match own.filter(|it| !it.is_nested() && self.has_database_server()) {
+            let is_database = matches!(self.target, Target::Server { .. } | Target::Sqlite { .. });
+            match own.filter(|it| !it.is_nested() && is_database) {
                 Some(own) if *own != own.portable() => own.label(field),
                 _ => field,
             }
@@ -358,10 +359,10 @@ impl SinkJob {
     /// The rows to copy. If the target can't hold a NULL in a key, such rows are dead letters.
     fn rows(&self) -> TopicSchema {
         let mut rows = self.from.clone();
-        let holds_null = match self.target {
+        let holds_null = match &self.target {
             Target::Sqlite { .. } | Target::Server { .. } => true,
-            Target::Iceberg(_) => self.lake_form.has_null_keys,
-            Target::Other(_) => false,
+            Target::Other(plan) if plan.system != System::Rest => plan.system != System::ClickHouse,
+            Target::Iceberg(_) | Target::Other(_) => self.lake_form.has_null_keys,
         };
         if !self.is_history && !holds_null {
             for at in &rows.primary_key {

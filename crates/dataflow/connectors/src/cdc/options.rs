@@ -98,6 +98,12 @@ pub const TABLES_TOPIC: OptionDef = OptionDef::optional(
     String,
     "A compacted topic that lists each table's columns. If set, empty tables get a topic too, and tables without a key get a hidden one. Debezium doesn't have this option.",
 );
+pub const UNFIT_VALUES: OptionDef = OptionDef::new(
+    "unfit.values",
+    Choice(&["replace", "text"]),
+    "replace",
+    "With `text`, a value that its field can't hold, such as NaN in a decimal, is the database's text. That needs `value.converter.schemas.compact`. Debezium doesn't have this option.",
+);
 pub const HEARTBEAT_INTERVAL: OptionDef = OptionDef::new(
     "heartbeat.interval.ms",
     Int(0, i32::MAX as i64),

@@ -10,7 +10,9 @@ use regex::Regex;
 
 use super::hidden_key::HiddenKeys;
 use super::lost_values::LostValues;
-use super::options::{ABANDONED, DEFAULT_SCHEMA, SIGNAL_TABLE, TABLES_TOPIC, UNSUPPORTED};
+use super::options::{
+    ABANDONED, DEFAULT_SCHEMA, SIGNAL_TABLE, TABLES_TOPIC, UNFIT_VALUES, UNSUPPORTED,
+};
 use super::pieces::Unreadable;
 use super::topics::Topics;
 
@@ -30,6 +32,8 @@ pub struct Rules {
     /// The codes of the skipped operations.
     skipped: Vec<char>,
     pub has_tombstones: bool,
+    /// See [`mainstem_convert::unfit`]. A key has an envelope, so this never applies to its columns.
+    pub sends_unfit: bool,
     pub heartbeat: Option<Duration>,
     /// See [`super::descriptions`].
     pub tables_topic: Option<Arc<str>>,
@@ -65,6 +69,7 @@ impl Rules {
                 .filter_map(|code| code.parse().ok())
                 .collect(),
             has_tombstones: config.boolean("tombstones.on.delete"),
+            sends_unfit: config.text(UNFIT_VALUES.name) == "text",
             heartbeat: (!heartbeat.is_zero()).then_some(heartbeat),
             lost_values: LostValues::new(tables_topic.clone()),
             tables_topic,

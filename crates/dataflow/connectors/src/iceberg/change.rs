@@ -4,6 +4,7 @@ use mainstem_plugin::{BadRecord, Datum, Record, Value};
 
 use super::config::Settings;
 use super::record_columns::RecordColumns;
+use super::unfit;
 use crate::columns::{self, Typed, operation, unwrap_envelope};
 
 /// The id column for record keys that have no fields.
@@ -24,6 +25,7 @@ pub(super) struct Change {
     pub(super) row: Datum,
     /// Null unless the sink upserts.
     key: Datum,
+    may_have_null_ids: bool,
     /// The row before an update, which may have had other ids.
     before: Option<Box<Datum>>,
     /// The value of the route field.
@@ -51,6 +53,9 @@ impl Change {
             record.value = take_field(&mut record.value, "after");
         }
         settings.surveyed.respell(&mut record.value);
+        if settings.has_text_columns {
+            unfit::move_to_texts(&mut record.value);
+        }
         if settings.has_record_columns {
             record = added.add(record)?;
         }
@@ -66,6 +71,7 @@ impl Change {
             } else {
                 Datum::default()
             },
+            may_have_null_ids: settings.has_null_ids,
             before: (!before.value.is_null()).then(|| Box::new(before)),
             route,
         })
@@ -80,7 +86,7 @@ impl Change {
         })
     }
 
-    /// Fails unless every id column has a value.
+    /// Fails unless every id column has a value, or a NULL that the key states.
     pub(super) fn check_ids(&self, id_columns: &[String]) -> Result<(), BadRecord> {
         if self.action == Action::Truncate {
             return Ok(());
@@ -90,9 +96,11 @@ impl Change {
                 "the record has no key; name the columns that identify a row in iceberg.tables.default-id-columns",
             ));
         }
+        let is_null =
+            |name: &str| self.may_have_null_ids && Typed::of(&self.key).field(name).is_some();
         match id_columns
             .iter()
-            .find(|name| self.id(name, id_columns).is_none())
+            .find(|name| self.id(name, id_columns).is_none() && !is_null(name))
         {
             Some(name) => Err(BadRecord::new(format!(
                 "the id column \"{name}\" has a value neither in the row nor in the record's key"

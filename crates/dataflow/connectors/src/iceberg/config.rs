@@ -55,6 +55,12 @@ pub(super) const OPTIONS: &[OptionDef] = &[
         "true",
         "Adds missing columns, and widens types. Otherwise a field without a column is left out.",
     ),
+    OptionDef::new(
+        "iceberg.tables.text-columns-enabled",
+        Boolean,
+        "false",
+        "A value that Iceberg's type can't hold becomes null, and the new column `mainstem_text_NAME` gets its text. Otherwise its record is a bad one.",
+    ),
     OptionDef::optional(
         "iceberg.tables.schema-force-optional",
         Boolean,
@@ -75,6 +81,12 @@ pub(super) const OPTIONS: &[OptionDef] = &[
         ID_COLUMNS,
         List,
         "The columns that identify a row. By default, upserts use the table's identifier fields, or else the record's key.",
+    ),
+    OptionDef::new(
+        "iceberg.tables.null-ids-enabled",
+        Boolean,
+        "false",
+        "A field of the record's key may be null. New tables then have no identifier fields, because those can't be.",
     ),
     OptionDef::new(
         KEYS_MAX,
@@ -354,6 +366,8 @@ pub(super) struct Settings {
     pub(super) interval: Duration,
     pub(super) properties: Properties,
     pub(super) is_upsert: bool,
+    pub(super) has_null_ids: bool,
+    pub(super) has_text_columns: bool,
     pub(super) keys_max: u64,
     pub(super) placeholder: Option<Placeholder>,
     pub(super) has_record_columns: bool,
@@ -408,6 +422,9 @@ impl Settings {
             interval: Duration::from_millis(config.number(INTERVAL)),
             properties,
             is_upsert: config.boolean(UPSERT),
+            has_null_ids: config.boolean("iceberg.tables.null-ids-enabled"),
+            has_text_columns: config.boolean("iceberg.tables.text-columns-enabled")
+                && config.boolean("iceberg.tables.evolve-schema-enabled"),
             keys_max: config.number(KEYS_MAX),
             placeholder: (!placeholder.is_empty()).then(|| Placeholder::new(placeholder)),
             has_record_columns: config.boolean(RECORD_COLUMNS),

@@ -2,13 +2,11 @@
 
 use arrow_schema::{DataType, TimeUnit};
 use mainstem_plugin::{BadRecord, Kind, Schema, Value};
+use mainstem_sinks::limits::MYSQL_NUMERIC;
 use mainstem_sinks::{DatabaseDialect, DatabaseValue, Either, SQLITE_EXACT_DECIMAL};
 
 use crate::cdc::forms::POSTGRES_TYPE;
 use crate::columns::{self, LogicalType, TimeWarning, Typed};
-
-/// The widest exact number of MySQL.
-const MYSQL_NUMERIC: &str = "DECIMAL(65,30)";
 
 /// The type of a new column. `None` for a null without a schema.
 pub(super) fn column_type(dialect: DatabaseDialect, typed: Typed<'_>) -> Option<String> {
@@ -140,7 +138,8 @@ impl Reading {
     }
 
     pub(super) fn cell<'a>(&self, typed: Typed<'a>) -> Result<DatabaseValue<'a>, BadRecord> {
-        let read = |meaning: LogicalType| match self.is_array {
+        // An array that a list can't hold is PostgreSQL's text already.
+        let read = |meaning: LogicalType| match self.is_array && typed.value.as_str().is_none() {
             true => array(meaning, typed),
             false => meaning.cell(typed),
         };

@@ -39,7 +39,7 @@ pub(super) const OPTIONS: &[OptionDef] = &[
         "auto.widen",
         Boolean,
         "false",
-        "Widens a column that can't hold every value of its field, such as `INT` to `BIGINT`. Confluent's sink doesn't have this option.",
+        "Widens a column that can't hold every value of its field, such as `INT` to `BIGINT`, and adds a column for the text of a value that the database lacks. Confluent's sink doesn't have this option.",
     ),
     OptionDef::new(
         "table.errors.tolerance",

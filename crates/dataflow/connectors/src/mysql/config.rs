@@ -179,6 +179,7 @@ pub const OPTIONS: &[OptionDef] = &[
     shared::DELIMITER,
     shared::DEFAULT_SCHEMA,
     shared::TABLES_TOPIC,
+    shared::UNFIT_VALUES,
     shared::HEARTBEAT_INTERVAL,
     shared::HEARTBEAT_QUERY,
     shared::HEARTBEAT_PREFIX,

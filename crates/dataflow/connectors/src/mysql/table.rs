@@ -101,7 +101,8 @@ impl Table {
             false => key,
         };
         let columns = Vec::from_iter(definition.columns.iter().enumerate().map(|(at, column)| {
-            let mapping = Mapping::new(config, column);
+            let mut mapping = Mapping::new(config, column);
+            mapping.sends_unfit = rules.sends_unfit && !key.contains(&at);
             let is_in_value = rules.captures_column(&name, &column.name);
             Column {
                 definition: column.clone(),

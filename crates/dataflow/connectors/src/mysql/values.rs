@@ -61,6 +61,8 @@ type Converter = Box<dyn Fn(Cell, &mut Option<Loss>) -> Option<Value>>;
 /// How the values of a column become those of a field. All options are resolved when it is built.
 pub struct Mapping {
     pub schema: Schema,
+    /// True if a date outside the calendar stays its text.
+    pub sends_unfit: bool,
     converter: Converter,
 }
 
@@ -101,14 +103,18 @@ impl Mapping {
     /// `None` if the cell is no value of the type.
     pub fn convert(&self, cell: Cell, loss: &mut Option<Loss>) -> Option<Value> {
         let value = (self.converter)(cell, loss);
-        if *loss == Some(Loss::NoDate) && !self.schema.is_optional {
-            return self
-                .schema
-                .default
-                .clone()
-                .or_else(|| (self.converter)(Cell::Civil(Civil::EPOCH), &mut None));
+        if *loss != Some(Loss::NoDate) {
+            return value;
         }
-        value
+        if self.sends_unfit {
+            *loss = None;
+            return value;
+        }
+        match (self.schema.is_optional, &self.schema.default) {
+            (true, _) => Some(Value::Null),
+            (false, Some(default)) => Some(default.clone()),
+            (false, None) => (self.converter)(Cell::Civil(Civil::EPOCH), &mut None),
+        }
     }
 
     fn of(
@@ -117,6 +123,7 @@ impl Mapping {
     ) -> Self {
         Self {
             schema,
+            sends_unfit: false,
             converter: Box::new(converter),
         }
     }

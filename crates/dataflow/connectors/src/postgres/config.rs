@@ -179,6 +179,7 @@ pub const OPTIONS: &[OptionDef] = &[
     options::DELIMITER,
     options::DEFAULT_SCHEMA,
     options::TABLES_TOPIC,
+    options::UNFIT_VALUES,
     options::HEARTBEAT_INTERVAL,
     options::HEARTBEAT_QUERY,
     options::HEARTBEAT_PREFIX,

@@ -14,7 +14,7 @@ use super::pgoutput::{Cell, Change, Relation, RelationColumn, Row, data_row};
 use super::session::{Session, commas, identifier, literal};
 use super::settings::Settings;
 
-pub struct Generated {
+pub struct GeneratedColumns {
     /// The table in a statement.
     table: String,
     /// Their places in a whole row, in ascending order.
@@ -28,7 +28,7 @@ pub struct Generated {
 
 /// The results for one change. A row that couldn't be computed has none.
 #[derive(Default)]
-pub struct Computed {
+pub struct GeneratedValues {
     old: Option<Bytes>,
     new: Option<Bytes>,
 }
@@ -73,7 +73,7 @@ async fn await_visible(session: &mut Session, transactions: &[u32]) -> Result<bo
     Ok(false)
 }
 
-impl Generated {
+impl GeneratedColumns {
     /// Adds the missing columns to a relation of the stream, and to its entries. `None` if there are none.
     pub async fn add(
         session: &mut Session,
@@ -152,11 +152,11 @@ impl Generated {
         session: &mut Session,
         changes: &[Change<'_>],
         transactions: &[u32],
-    ) -> Result<Vec<Computed>> {
+    ) -> Result<Vec<GeneratedValues>> {
         let mut rows = changes.iter().filter_map(|it| self.rows(it)[1]);
         let reads_table = rows.any(|row| self.inputs.iter().any(|it| is_unchanged(row, it)));
         if reads_table && !await_visible(session, transactions).await? {
-            return Ok(changes.iter().map(|_| Computed::default()).collect());
+            return Ok(changes.iter().map(|_| GeneratedValues::default()).collect());
         }
         let rows = changes.iter().flat_map(|it| self.rows(it)).flatten();
         let values = commas(rows.enumerate().map(|(at, row)| self.values(at, row)));
@@ -185,7 +185,7 @@ impl Generated {
             let [old, new] = self
                 .rows(change)
                 .map(|row| row.and_then(|_| results.next()));
-            Computed { old, new }
+            GeneratedValues { old, new }
         });
         Ok(computed.collect())
     }
@@ -219,7 +219,11 @@ impl Generated {
     }
 
     /// Puts the results into the rows of their change. Returns false if one of them is missing, and NULL stands for it.
-    pub fn complete<'a>(&self, change: &mut Change<'a>, computed: &'a Computed) -> Result<bool> {
+    pub fn complete<'a>(
+        &self,
+        change: &mut Change<'a>,
+        computed: &'a GeneratedValues,
+    ) -> Result<bool> {
         let (old, new) = match change {
             Change::Insert(new) => (None, Some(new)),
             Change::Update { old, new } => (old.as_mut(), Some(new)),

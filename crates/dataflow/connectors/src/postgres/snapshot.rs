@@ -20,7 +20,7 @@ use super::catalog::{self, ColumnEntry, TableEntry, TableName};
 use super::error::{CaptureError, Result};
 use super::events::Events;
 use super::facts::{self, Facts};
-use super::generated::Generated;
+use super::generated::GeneratedColumns;
 use super::lock_watch::LockWatch;
 use super::pgoutput::data_row;
 use super::position::{Copied, LastRow, Position};
@@ -290,7 +290,7 @@ impl Scan {
     ) -> Result<Self> {
         let (mut relation, mut columns) = entry.describe(session).await?;
         if !entry.computed.is_empty() {
-            Generated::add(session, settings, &mut relation, &mut columns).await?;
+            GeneratedColumns::add(session, settings, &mut relation, &mut columns).await?;
         }
         let types = catalog::types(session, &relation).await?;
         let table = Table::new(settings, relation, &columns, &types)?;

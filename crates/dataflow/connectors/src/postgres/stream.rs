@@ -17,7 +17,7 @@ use super::captured_tables::Sighting;
 use super::catalog;
 use super::error::{CaptureError, Result, is_publication_missing};
 use super::events::Events;
-use super::generated::{Computed, Generated};
+use super::generated::{GeneratedColumns, GeneratedValues};
 use super::limits::{RECENT_MAX, RELATIONS_MAX, SILENCE_MAX, STATUS_INTERVAL};
 use super::pgoutput::{self, Message, Relation};
 use super::position::Position;
@@ -155,9 +155,9 @@ pub struct Stream {
     session: Session,
     follower: Follower,
     /// By the oid of their table.
-    generated: BTreeMap<u32, Generated>,
+    generated: BTreeMap<u32, GeneratedColumns>,
     /// The messages that were read ahead, so that one query computes the generated columns of many.
-    ahead: VecDeque<(BackendMessage, Option<Computed>)>,
+    ahead: VecDeque<(BackendMessage, Option<GeneratedValues>)>,
     /// The position that is stored. Zero until the first commit, which PostgreSQL ignores.
     pub durable: Lsn,
     /// The position to confirm instead, while the slot is held back.
@@ -272,7 +272,7 @@ impl Stream {
         &mut self,
         queries: &mut Session,
         deadline: Instant,
-    ) -> Result<Option<(BackendMessage, Option<Computed>)>> {
+    ) -> Result<Option<(BackendMessage, Option<GeneratedValues>)>> {
         if self.ahead.is_empty() {
             let Some(first) = self.session.next_before(deadline).await? else {
                 return Ok(None);
@@ -368,7 +368,8 @@ impl Stream {
                 (dropped, Some(previous)) if dropped.is_empty() => previous.entries,
                 (columns, _) => columns,
             };
-            let generated = Generated::add(session, settings, &mut relation, &mut columns).await?;
+            let generated =
+                GeneratedColumns::add(session, settings, &mut relation, &mut columns).await?;
             self.generated.extend(generated.map(|it| (oid, it)));
             let types = catalog::types(session, &relation).await?;
             tables.insert(oid, Some(Table::new(settings, relation, &columns, &types)?));

@@ -43,6 +43,7 @@ struct Column {
     not_sent: Value,
     /// True if nothing restores an unchanged value that has no placeholder.
     loses_unchanged: bool,
+    sends_unfit: bool,
     /// The warning for the first NULL.
     null_warning: Option<String>,
 }
@@ -66,7 +67,8 @@ impl Table {
             true => Vec::new(),
             false => key_columns(settings, &relation, &entries)?,
         };
-        let key = key.into_iter().map(|index| {
+        let sends_unfit = |index| settings.sends_unfit && !key.contains(&index);
+        let key = key.iter().map(|&index| {
             column(
                 index,
                 mapping(index).unwrap_or_else(|| Mapping::unknown(config)),
@@ -76,7 +78,10 @@ impl Table {
         for (index, RelationColumn { name, .. }) in relation.columns.iter().enumerate() {
             match mapping(index) {
                 _ if !settings.captures_column(&table, name) => {}
-                Some(mapping) => value.push(column(index, mapping)),
+                Some(mapping) => value.push(Column {
+                    sends_unfit: sends_unfit(index),
+                    ..column(index, mapping)
+                }),
                 None => warnings.push(format!(
                     "{table}.{name} is left out, because its type is unknown. Set include.unknown.datatypes=true, or add it to column.exclude.list"
                 )),
@@ -189,6 +194,7 @@ impl Column {
                 true => schema.default.as_ref().unwrap_or(&mapping.zero).clone(),
                 false => Value::Null,
             },
+            sends_unfit: false,
             null_warning: nulls::warning(config, table, &name, &schema),
             field: Field::new(&entry.name, schema),
             mapping,
@@ -223,9 +229,17 @@ impl Projection {
             unchanged,
             not_sent,
             loses_unchanged,
+            sends_unfit,
             null_warning,
         } in &mut self.columns
         {
+            if let Some(Cell::Text(text)) = row.get(*index)
+                && *sends_unfit
+                && mapping.is_unfit(text)
+            {
+                values.push(Value::String(text.to_string()));
+                continue;
+            }
             if let Some(Cell::Text(text)) = row.get(*index)
                 && let Some(loss) = mapping.take_loss(text)
             {

@@ -10,6 +10,7 @@ mod sql_types;
 mod tests;
 mod time;
 
+use mainstem_convert::unfit;
 use mainstem_plugin::{Config, Kind, Schema, Value};
 
 pub use self::sql_types::described;
@@ -55,6 +56,12 @@ impl Mapping {
     /// `None` if the text is no value of the type, or doesn't fit the field.
     pub fn parse(&self, text: &str) -> Option<Value> {
         (self.parser)(text)
+    }
+
+    /// True if only the text itself keeps this value.
+    pub fn is_unfit(&self, text: &str) -> bool {
+        let loss = self.loss.as_ref().and_then(|it| it(text));
+        loss.is_some() && unfit::is_allowed(&self.schema)
     }
 
     /// What the field loses of this text, because Debezium's form can't hold it. Only the first loss is returned.

@@ -16,7 +16,7 @@ use super::read::{Reader, list};
 use super::scanner::Scanner;
 use super::schema;
 use super::write::{DecimalFormat, Writer, join, write_string};
-use crate::decimal;
+use crate::{decimal, unfit};
 
 type Result<T = ()> = std::result::Result<T, JsonError>;
 
@@ -28,6 +28,7 @@ pub const INFINITE_MICROS: [i64; 2] = [i64::MIN, i64::MAX];
 const WRITER: Writer = Writer {
     decimals: DecimalFormat::Base64,
     replaces_null: false,
+    writes_unfit: true,
 };
 
 pub(super) fn is_event(schema: &Schema) -> bool {
@@ -172,7 +173,8 @@ fn time_count(meaning: ConnectType, text: &str) -> Option<i64> {
         (_, ConnectType::Time(_)) => interval(text)?.nanoseconds / 1000,
         _ => instant(text)?,
     };
-    (micros % unit == 0).then_some(micros / unit)
+    // Only the words above stand for an infinity.
+    (micros % unit == 0 && micros.abs() < INFINITE_TIME).then_some(micros / unit)
 }
 
 fn write_value(schema: &Schema, value: &Value, out: &mut Vec<u8>) -> Result {
@@ -206,9 +208,12 @@ fn write_value(schema: &Schema, value: &Value, out: &mut Vec<u8>) -> Result {
 pub(super) fn read(reader: Reader, schema: &Schema, json: &mut Scanner) -> Result<Value> {
     match (meaning(schema), json.peek(), &schema.kind) {
         (Some(meaning), Some(b'"'), Kind::Int32 | Kind::Int64) => {
-            let count = time_count(meaning, &json.string()?);
-            count.map(Value::Int).ok_or_else(|| json.expected("a time"))
+            let text = json.string()?;
+            let count = time_count(meaning, &text).map(Value::Int);
+            let unfit = || unfit::is_allowed(schema).then(|| Value::String(text.into()));
+            count.or_else(unfit).ok_or_else(|| json.expected("a time"))
         }
+        (_, Some(b'"'), _) if unfit::is_allowed(schema) => Ok(Value::String(json.string()?.into())),
         (Some(ConnectType::VariableDecimal), Some(b'-' | b'0'..=b'9'), _) => {
             json.number("a decimal", |text| {
                 let scale = i32::try_from(text.split_once('.').map_or(0, |it| it.1.len())).ok()?;

@@ -5,7 +5,7 @@ use mainstem_plugin::{Kind, Schema, Value};
 use mainstem_schema::scanner::plain_length;
 
 use super::error::JsonError;
-use crate::{decimal, java, number};
+use crate::{decimal, java, number, unfit};
 
 type Result = std::result::Result<(), JsonError>;
 
@@ -22,6 +22,8 @@ pub enum DecimalFormat {
 pub struct Writer {
     pub decimals: DecimalFormat,
     pub replaces_null: bool,
+    /// False for Connect's envelope, whose readers would take [such a text](crate::unfit) for another value.
+    pub writes_unfit: bool,
 }
 
 impl Writer {
@@ -49,6 +51,11 @@ impl Writer {
                 out.extend(quote);
             }
             (Value::String(text), None | Some(Kind::String)) => write_string(text, out),
+            (Value::String(text), _)
+                if self.writes_unfit && schema.is_some_and(unfit::is_allowed) =>
+            {
+                write_string(text, out);
+            }
             (Value::Bytes(bytes), None | Some(Kind::Bytes)) => self.bytes(schema, bytes, out),
             (Value::Array(items), None) => {
                 join(b"[]", items, out, |item, out| self.value(None, item, out))?;

@@ -19,11 +19,28 @@ const CYCLE_DAYS: i64 = 146_097;
 /// PostgreSQL's last date. Debezium writes the infinities as counts of days beyond it.
 const LAST_POSTGRES_DAY: i64 = 2_145_042_905;
 
-/// `None` for a finite day that a DATE can't hold, because it must not read as `infinity`.
-pub fn checked_day(days: i64) -> Option<i32> {
-    let limit = i64::from(INFINITE_DAY);
-    let is_too_far = (limit + 1..=LAST_POSTGRES_DAY).contains(&days.saturating_abs());
-    (!is_too_far).then(|| days.clamp(-limit, limit) as i32)
+/// True for a finite day that a DATE can't hold.
+pub fn is_too_far(days: i64) -> bool {
+    (i64::from(INFINITE_DAY) + 1..=LAST_POSTGRES_DAY).contains(&days.saturating_abs())
+}
+
+pub fn clamped_day(days: i64) -> i32 {
+    days.clamp((-INFINITE_DAY).into(), INFINITE_DAY.into()) as i32
+}
+
+/// True for MySQL's `0000-00-00`, with or without its time. It is before all other dates, as `-infinity` is.
+pub fn is_zero_date(text: &str) -> bool {
+    matches!(text.trim_end_matches(" 00:00:00"), "0000-00-00")
+}
+
+/// True for any date that only MySQL has, such as `2026-00-00` or `2026-02-31`.
+pub fn is_outside_calendar(text: &str) -> bool {
+    let has_form = |it: &&str| {
+        let mut bytes = it.bytes().zip(*b"0000-00-00");
+        bytes.all(|(own, form)| own == form || (form == b'0' && own.is_ascii_digit()))
+    };
+    let date = text.get(..10).filter(has_form);
+    date.is_some_and(|it| it.parse::<Date>().is_err())
 }
 
 pub fn clamped_time(micros: i64) -> i64 {
@@ -33,7 +50,8 @@ pub fn clamped_time(micros: i64) -> i64 {
 /// Reads `infinity`, `20260-01-01`, `-0043-03-15` and `0044-03-15 BC`.
 pub fn far_date(text: &str) -> Option<i32> {
     let days = far(text, |near| Some(i64::from(time::date(near)?) * DAY))? / i128::from(DAY);
-    checked_day(days.try_into().ok()?)
+    let days = days.try_into().ok().filter(|it| !is_too_far(*it))?;
+    Some(clamped_day(days))
 }
 
 /// The same with a time of day.

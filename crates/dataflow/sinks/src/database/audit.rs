@@ -148,10 +148,17 @@ impl Audit {
                 let table = &tables[table];
                 for (at, column) in table.columns.iter().enumerate() {
                     let data_type = table.found_type(at);
+                    let own = indexes
+                        .iter()
+                        .map(|row| changes[*row].cells[at].in_column(data_type));
+                    let has_texts = table.has_text_column(at);
+                    let stand_ins = Vec::from_iter(
+                        own.clone()
+                            .map(|it| has_texts.then(|| table.stand_in(at, it))?),
+                    );
                     let cells = Vec::from_iter(
-                        indexes
-                            .iter()
-                            .map(|row| changes[*row].cells[at].in_column(data_type)),
+                        own.zip(&stand_ins)
+                            .map(|(own, it)| it.as_ref().unwrap_or(own)),
                     );
                     let found = table.find(column);
                     let spelled = self.spell(found, &cells).await?;

@@ -9,7 +9,7 @@ use super::action::Action;
 use super::dialect::DatabaseDialect;
 use super::plan::{self, Row, RowChange, Statement, Step};
 use super::table::Table;
-use super::{Driver, end, null_keys, postgres, sqlite};
+use super::{Driver, end, null_keys, postgres, sqlite, unfit};
 use crate::error::mysql_codes;
 use crate::limits::{COMMIT_ATTEMPTS, REFUSED_MAX, SEARCH_MAX_WAIT};
 use crate::{RefusedRow, SinkError};
@@ -228,6 +228,22 @@ async fn run(
     if !statement.action.has_row() && statement.table.found.is_empty() {
         return Ok(());
     }
+    let Some((table, rows)) = unfit::with_texts(statement, rows) else {
+        return run_as_it_is(driver, statement, rows).await;
+    };
+    let mut wider = Statement {
+        table: &table,
+        ..statement.clone()
+    };
+    wider.columns.extend(statement.table.width()..table.width());
+    run_as_it_is(driver, &wider, &rows).await
+}
+
+async fn run_as_it_is(
+    driver: &mut dyn Driver,
+    statement: &Statement<'_>,
+    rows: &[Row<'_>],
+) -> Result<(), SinkError> {
     if statement.action == Action::Replace && !statement.nulls.is_empty() {
         return null_keys::replace(driver, statement, rows).await;
     }

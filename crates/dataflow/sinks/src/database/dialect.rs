@@ -6,7 +6,7 @@ use mainstem_rows::schema::{ColumnType, Domain};
 use super::cell::is_supported;
 use super::long_decimal::{LongDecimal, SQLITE_EXACT_DECIMAL};
 use super::mysql_kind::Kind;
-use crate::limits::SQLITE_DIGITS_MAX;
+use crate::limits::{MYSQL_NUMERIC, SQLITE_DIGITS_MAX};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DatabaseDialect {
@@ -98,7 +98,10 @@ impl DatabaseDialect {
                 _ => None,
             };
         }
-        let own = ColumnType::of_label(field).filter(|_| self == Self::Postgres)?;
+        let own = ColumnType::of_label(field)?;
+        if self == Self::Mysql {
+            return (own == Domain::Numeric.into()).then(|| MYSQL_NUMERIC.to_owned());
+        }
         Some(match own {
             ColumnType::Domain(Domain::Char { length, .. }) => format!("CHARACTER({length})"),
             ColumnType::Domain(domain) => domain.postgres_name().to_uppercase(),

@@ -10,7 +10,7 @@ use super::saved::Rows;
 use super::scan::{text_literal, texts};
 use super::table::Table;
 use super::tables::Database;
-use crate::{RowLayout, SinkError, TableCopyJob, TableRefill};
+use crate::{RowLayout, SinkError, TEXT_PREFIX, TableCopyJob, TableRefill};
 
 impl Database {
     /// Deletes all rows in a transaction that stays open. True if there were any.
@@ -126,7 +126,7 @@ impl Database {
                 table.quoted,
                 dialect.quote(&column)
             );
-            if !own.contains(&dialect.fold(&column))
+            if !own.contains(&dialect.fold(column.strip_prefix(TEXT_PREFIX).unwrap_or(&column)))
                 && !driver.select(&filled, &[]).await?.is_empty()
             {
                 let why = format!("its column {column} has values that the new rows would lose");

@@ -105,7 +105,8 @@ fn plain(name: &str) -> String {
         "float" => "real",
         "double" => "double precision",
         "longtext" => "text",
-        "datetime(6)" => "timestamp",
+        "datetime(6)" | "timestamp without time zone" => "timestamp",
+        "timestamp with time zone" => "timestamptz",
         other => return other.replace("decimal", "numeric"),
     }
     .to_owned()

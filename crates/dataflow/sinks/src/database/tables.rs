@@ -190,6 +190,17 @@ impl Database {
                     None => None,
                 });
             }
+            if permits.may_widen_types {
+                let mut by_table = BTreeMap::<_, Vec<_>>::new();
+                for change in changes.iter().filter(|it| problems[it.table].is_none()) {
+                    by_table.entry(change.table).or_default().push(change);
+                }
+                for (at, own) in by_table {
+                    let table = &mut tables[at];
+                    table.found = self.known.get(&table.name).cloned().unwrap_or_default();
+                    self.add_text_columns((table, false), &own).await?;
+                }
+            }
             for (table, problem) in tables.iter_mut().zip(&mut problems) {
                 // Later rows may have created or widened the table.
                 table.found = self.known.get(&table.name).cloned().unwrap_or_default();

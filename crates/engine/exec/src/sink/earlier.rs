@@ -313,7 +313,8 @@ impl Reading<'_> {
         Ok(count)
     }
 
-    /// Values are compared by name and as text, so that neither the order of columns nor a wider type changes a row. A NULL equals a missing column.
+    /// Values are compared by name and as text, so that neither the order of columns nor a wider type changes a row. A NULL equals a missing column,
+    /// except in a key.
     fn hashed<'r>(
         &self,
         schema: &TopicSchema,
@@ -337,9 +338,12 @@ impl Reading<'_> {
         }
         let hash = |(at, record)| {
             let (mut key, mut others) = (Vec::new(), Vec::new());
-            for (name, is_key, _, formatter) in formatters.iter().filter(|it| it.2.is_valid(at)) {
-                let cells = if *is_key { &mut key } else { &mut others };
-                cells.push((name, formatter.value(at).to_string()));
+            for (name, is_key, values, formatter) in &formatters {
+                let text = values.is_valid(at).then(|| formatter.value(at).to_string());
+                if text.is_some() || (*is_key && schema.is_table()) {
+                    let cells = if *is_key { &mut key } else { &mut others };
+                    cells.push((name, text));
+                }
             }
             let [first, second] = &self.hashers;
             Row {

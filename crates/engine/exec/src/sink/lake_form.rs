@@ -51,6 +51,10 @@ pub(super) fn for_connector(form: &LakeForm) -> Vec<(&'static str, String)> {
         ),
         // The records' keys have them.
         ("iceberg.tables.default-id-columns", String::new()),
+        (
+            "iceberg.tables.null-ids-enabled",
+            form.has_null_keys.to_string(),
+        ),
         ("iceberg.tables.record-columns-enabled", false.to_string()),
         ("unavailable.value.placeholder", String::new()),
     ];

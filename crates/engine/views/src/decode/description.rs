@@ -64,7 +64,7 @@ fn of_field(field: &Value) -> ColumnType {
     let items = &field["items"];
     let element = match LogicalType::of_connect(items) {
         _ if items.is_null() => return connect_type(field).unwrap_or(ColumnType::Text),
-        // No value widens it, so it starts with the digits of a quotient.
+        // It starts with the digits of a quotient.
         Some(LogicalType::VariableDecimal) => ColumnType::Decimal(38, 20),
         _ => connect_type(items).unwrap_or(ColumnType::Text),
     };

@@ -6,7 +6,10 @@ use std::sync::{Arc, OnceLock};
 use datafusion::arrow::error::ArrowError;
 use mainstem_client::BorrowedRecord;
 use mainstem_rows::guess::{grow, grow_for_number, grow_to};
+use mainstem_rows::json;
+use mainstem_rows::scalar::array;
 use mainstem_rows::schema::{ColumnType, Format, TimestampUnit, TopicSchema};
+use serde_json::Value;
 
 use super::debezium::{self, Change};
 use super::guess::connect_type;
@@ -53,36 +56,57 @@ pub fn widen(rows: &mut TopicSchema, record: &BorrowedRecord<'_>) -> bool {
     let mut has_grown = false;
     for field in connect_fields(&schema, rows.format.is_debezium()) {
         let name = field["field"].as_str().unwrap_or_default();
-        has_grown |= match LogicalType::of_connect(field) {
-            Some(LogicalType::VariableDecimal) => {
-                let own = variable_decimal(row, name);
-                let mut columns = rows.columns.iter_mut();
-                let column = columns.find(|it| it.name.eq_ignore_ascii_case(name));
-                own.zip(column)
-                    .is_some_and(|(own, it)| grow_for_number(&mut it.column_type, &own))
-            }
-            _ => connect_type(field).is_some_and(|own| grow_to(rows, name, own)),
-        };
+        if LogicalType::of_connect(field) != Some(LogicalType::VariableDecimal) {
+            has_grown |= connect_type(field).is_some_and(|own| grow_to(rows, name, own));
+        }
+        let mut columns = rows.columns.iter_mut();
+        if let Some(column) = columns.find(|it| it.name.eq_ignore_ascii_case(name)) {
+            has_grown |= grow_for_decimals(&mut column.column_type, row, field);
+        }
     }
     has_grown
 }
 
-/// The digits of such a field. Its schema has no precision, so its value decides.
-pub(super) fn variable_decimal(row: &[u8], name: &str) -> Option<String> {
-    let fields = Fields::parse(row).ok()?;
-    let object = match fields.get(name)? {
-        "null" => return None,
-        object if object.starts_with('{') => Scalar::Nested(object),
-        number => return Some(number.to_owned()),
+/// Widens a column for the decimals that the schema of their field doesn't limit: those without a precision, and NaN.
+pub(super) fn grow_for_decimals(known: &mut ColumnType, row: &[u8], field: &Value) -> bool {
+    let (known, of_items) = match known {
+        ColumnType::Array(items) => (&mut **items, &field["items"]),
+        other => (other, field),
     };
-    match LogicalType::VariableDecimal.convert(
-        object,
-        &ColumnType::Text,
-        TimestampUnit::Milliseconds,
-    )? {
-        ScalarValue::Text(number) => Some(number.into_owned()),
-        _ => None,
+    let Some(meaning @ (LogicalType::VariableDecimal | LogicalType::Decimal(_))) =
+        LogicalType::of_connect(of_items)
+    else {
+        return false;
+    };
+    let has_nan = || str::from_utf8(row).is_ok_and(|it| it.contains("NaN"));
+    if meaning != LogicalType::VariableDecimal && !has_nan() {
+        return false;
     }
+    let fields = Fields::parse(row).ok();
+    let raw = fields
+        .as_ref()
+        .and_then(|it| it.get(field["field"].as_str()?));
+    let values = match raw.and_then(json::scalar) {
+        Some(Scalar::Nested(list)) if list.starts_with('[') => {
+            let items = json::elements(list).into_iter().flatten();
+            Vec::from_iter(items.filter_map(|it| json::scalar(it.get())))
+        }
+        Some(Scalar::Text(text)) if text.ends_with('}') => {
+            let items = array::items(&text, ',').into_iter().flatten().flatten();
+            Vec::from_iter(items.map(|it| Scalar::Number(it.into_owned().into())))
+        }
+        value => Vec::from_iter(value),
+    };
+    let mut has_grown = false;
+    for value in values {
+        if let Some(ScalarValue::Text(number)) =
+            meaning.convert(value, &ColumnType::Text, TimestampUnit::Milliseconds)
+            && (meaning == LogicalType::VariableDecimal || number == "NaN")
+        {
+            has_grown |= grow_for_number(known, &number);
+        }
+    }
+    has_grown
 }
 
 impl RowDecoder {

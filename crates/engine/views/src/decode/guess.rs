@@ -1,12 +1,12 @@
 //! Guesses the fields of JSON records, for a proposed statement or an undeclared topic.
 
-use mainstem_rows::guess::{InferredColumn, Strings, TypeInference, grow_for_number};
+use mainstem_rows::guess::{InferredColumn, Strings, TypeInference};
 use mainstem_rows::schema::{ColumnType, Domain};
 use serde_json::Value;
 
 use super::debezium::{self, Change};
 use super::envelope;
-use super::growth::variable_decimal;
+use super::growth::grow_for_decimals;
 use super::json::Fields;
 use super::logical_type::LogicalType;
 use super::mapping::connect_fields;
@@ -89,10 +89,8 @@ fn with_schemas<'a>(
         let mut declared = connect_fields(&schema, is_debezium).iter();
         if let Some(field) = declared.find(|field| field["field"] == **name) {
             *column_type = connect_type(field).unwrap_or(ColumnType::Text);
-            if LogicalType::of_connect(field) == Some(LogicalType::VariableDecimal) {
-                for number in rows.iter().filter_map(|row| variable_decimal(row, name)) {
-                    grow_for_number(column_type, &number);
-                }
+            for row in &rows {
+                grow_for_decimals(column_type, row, field);
             }
         }
     }

@@ -2,7 +2,9 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use mainstem_rows::limits::DAY;
-use mainstem_rows::scalar::calendar::{checked_day, clamped_time};
+use mainstem_rows::scalar::calendar::{
+    INFINITE_DAY, clamped_day, clamped_time, is_outside_calendar, is_zero_date,
+};
 use mainstem_rows::scalar::interval::{self, clock_text};
 use mainstem_rows::schema::{ColumnType, Domain, TimestampUnit};
 use mainstem_schema::ConnectType;
@@ -84,17 +86,31 @@ impl LogicalType {
         time_unit: TimestampUnit,
     ) -> Option<ScalarValue<'a>> {
         let scalar = match (self, scalar, column_type.as_read()) {
-            (Self::Decimal(scale), Scalar::Text(unscaled), _) => decimal(&unscaled, scale)?,
+            // Base64 has groups of four characters.
+            (Self::Decimal(scale), Scalar::Text(unscaled), _) if unscaled != "NaN" => {
+                decimal(&unscaled, scale)?
+            }
+            (
+                Self::Date | Self::Timestamp(_) | Self::ZonedTimestamp,
+                Scalar::Text(text),
+                ColumnType::Date | ColumnType::Timestamp,
+            ) if is_outside_calendar(&text) => {
+                return Some(match column_type.as_read() {
+                    _ if !is_zero_date(&text) => ScalarValue::Null,
+                    ColumnType::Date => ScalarValue::Date(-INFINITE_DAY),
+                    _ => ScalarValue::Timestamp(clamped_time(i64::MIN)),
+                });
+            }
             (Self::VariableDecimal, Scalar::Nested(object), _) => {
                 let VariableDecimal { scale, value } = serde_json::from_str(object).ok()?;
                 decimal(&value, scale)?
             }
             (Self::Date, Scalar::Number(days), ColumnType::Date) => {
-                return checked_day(days.parse().ok()?).map(ScalarValue::Date);
+                return Some(ScalarValue::Date(clamped_day(days.parse().ok()?)));
             }
             // The rows from before a column became a timestamp.
             (Self::Date, Scalar::Number(days), ColumnType::Timestamp) => {
-                let days = i64::from(checked_day(days.parse().ok()?)?);
+                let days = i64::from(clamped_day(days.parse().ok()?));
                 return Some(ScalarValue::Timestamp(days * DAY));
             }
             (Self::Timestamp(unit), Scalar::Number(count), ColumnType::Timestamp) => {

@@ -1,5 +1,6 @@
 //! What a field loses although its column accepts it. Ordinary values take only a look at their length or their first characters.
 
+use mainstem_rows::scalar::calendar::{INFINITE_DAY, INFINITE_TIME, is_too_far};
 use mainstem_rows::schema::{ColumnType, TimestampUnit};
 use mainstem_schema::avro::TimeUnit;
 
@@ -26,16 +27,22 @@ pub(super) enum Loss {
     Fields,
     /// A DATE drops the time of day.
     Hours,
+    /// A date is after the year 294246, or outside the calendar.
+    Calendar,
+    /// An ARRAY has one dimension, which starts at 1.
+    Shape,
 }
 
 impl Loss {
-    pub(super) const ALL: [Self; 6] = [
+    pub(super) const ALL: [Self; 8] = [
         Self::Digits,
         Self::Zeros,
         Self::Nanoseconds,
         Self::Order,
         Self::Fields,
         Self::Hours,
+        Self::Calendar,
+        Self::Shape,
     ];
 
     /// True if somebody who declares the column wants that.
@@ -64,6 +71,15 @@ impl Loss {
             return None;
         };
         match (value, meaning) {
+            (ScalarValue::Null, Some(_)) => Some(Self::Calendar),
+            (ScalarValue::Date(INFINITE_DAY), Some(_)) => {
+                text.parse().is_ok_and(is_too_far).then_some(Self::Calendar)
+            }
+            (ScalarValue::Timestamp(INFINITE_TIME), Some(_)) => {
+                let is_infinite =
+                    text == "infinity" || text.parse::<i64>().is_ok_and(|it| it > INFINITE_TIME);
+                (!is_infinite).then_some(Self::Calendar)
+            }
             (
                 ScalarValue::Int(_)
                 | ScalarValue::BigInt(_)
@@ -88,6 +104,11 @@ impl Loss {
         let (what, remedy) = match self {
             Self::Digits => ("digits that a DOUBLE can't hold", "DECIMAL or TEXT"),
             Self::Hours => ("their time of day", "TIMESTAMP"),
+            Self::Calendar => (
+                "their date, which is after the year 294246 or outside the calendar",
+                "TEXT",
+            ),
+            Self::Shape => ("their dimensions or bounds", "TEXT"),
             Self::Zeros => ("the zeros at their start", "TEXT"),
             Self::Nanoseconds => ("digits finer than a microsecond", "TEXT or BIGINT"),
             Self::Order | Self::Fields => {

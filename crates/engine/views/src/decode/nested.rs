@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use mainstem_rows::scalar::array;
 use mainstem_rows::schema::{Column, ColumnType, TopicSchema};
 use serde_json::value::RawValue;
 
@@ -107,6 +108,16 @@ impl Parts {
                 room: room(json),
             }
             .nested(column, self, json),
+            Scalar::Text(text)
+                if self.mapping.origins().iter().any(|it| it.is_from_connect)
+                    && text.ends_with('}')
+                    && matches!(column.column_type, ColumnType::Array(_)) =>
+            {
+                if array::has_shape(&text) {
+                    note(Loss::Shape);
+                }
+                Ok(self.items(topic, &text).map(ScalarValue::into_owned))
+            }
             // CSV and a JSON column of a database have JSON in a string.
             Scalar::Text(json) => {
                 let value = Reading {
@@ -119,6 +130,19 @@ impl Parts {
             }
             Scalar::Boolean(_) | Scalar::Number(_) => Ok(None),
         }
+    }
+
+    /// Reads PostgreSQL's text of an array. A source sends that if a list can't hold the value.
+    fn items<'a>(&self, topic: &TopicSchema, text: &'a str) -> Option<ScalarValue<'a>> {
+        let item = |it: Option<Cow<'a, str>>| {
+            convert(
+                it.map_or(Scalar::Null, Scalar::Text),
+                &self.columns[0].column_type,
+                topic.time_unit,
+            )
+        };
+        let items = array::items(text, ',')?.into_iter().map(item);
+        items.collect::<Option<_>>().map(ScalarValue::Nested)
     }
 }
 

@@ -108,6 +108,14 @@ pub(crate) fn properties(name: &str, definition: &Definition) -> Result<Properti
     if own.contains_key("key.converter") || own.contains_key("value.converter") {
         own.retain(|name, _| COMPACT.iter().all(|it| it.0 != name));
     }
+    // A transform can turn an event into a record with an envelope.
+    if own.contains_key("tables.topic")
+        && own.contains_key(COMPACT[1].0)
+        && !own.contains_key("transforms")
+    {
+        own.entry("unfit.values".to_owned())
+            .or_insert_with(|| "text".to_owned());
+    }
     if let Details::Connector {
         rebuilds: Some(table),
         ..
@@ -211,6 +219,7 @@ fn sink(
             ("iceberg.tables.route-field", "_topic"),
             ("iceberg.tables.upsert-mode-enabled", "true"),
             ("iceberg.tables.auto-create-enabled", "true"),
+            ("iceberg.tables.text-columns-enabled", "true"),
             ("transforms.table.type", "InsertField$Value"),
             ("transforms.table.topic.field", "_topic"),
         ];

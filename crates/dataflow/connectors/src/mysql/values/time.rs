@@ -102,13 +102,14 @@ pub fn time(config: &Config) -> Mapping {
     })
 }
 
-/// `form` gets a date of the calendar, and returns `None` if the field can't hold it.
+/// `form` gets a date of the calendar, and returns `None` if the field can't hold it. Any other date becomes its text.
 fn dated(
     config: &Config,
     schema: Schema,
     form: impl Fn(Civil) -> Option<Value> + 'static,
 ) -> Mapping {
     let is_adjusted = config.boolean("enable.time.adjuster");
+    let has_clock = !schema.name.as_ref().is_some_and(|it| it.ends_with("Date"));
     Mapping::of(schema, move |cell, loss| {
         let mut civil = match cell {
             Cell::Civil(civil) => civil,
@@ -116,7 +117,10 @@ fn dated(
         };
         if civil.in_calendar().is_none() {
             *loss = Some(Loss::NoDate);
-            return Some(Value::Null);
+            return Some(Value::String(match has_clock {
+                true => with_clock(civil.date_text() + " ", civil.micros, 0),
+                false => civil.date_text(),
+            }));
         }
         if let (true, [year @ 0..100, ..]) = (is_adjusted, &mut civil.date) {
             *year += if *year < 70 { 2000 } else { 1900 };

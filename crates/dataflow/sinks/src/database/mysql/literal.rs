@@ -9,6 +9,7 @@ use std::fmt::{Display, Write};
 
 use jiff::civil::DateTime;
 use jiff::fmt::temporal::Pieces;
+use mainstem_rows::scalar::calendar::is_outside_calendar;
 use mainstem_stdx::float::parse_exact;
 
 use crate::SinkError;
@@ -22,6 +23,8 @@ const DIGITS_MAX: i64 = 65;
 /// The years 1 to 9999, in days since 1970.
 const DAYS: std::ops::Range<i64> = -719_162..2_932_897;
 const NO_NUMBER: &str = "it isn't a finite number";
+const NO_DATE: &str = "it isn't a date such as 2026-01-31 or 2026-01-31T12:30:00Z";
+const LOST_TIME: &str = "it would lose its time of day";
 const OUT_OF_RANGE: &str = "it is out of range";
 
 /// The error says why the column can't keep the value.
@@ -85,9 +88,23 @@ impl<'a> Literals<'a> {
                 }
                 _ => return Err("it is neither a whole number nor a text of bits"),
             },
+            (Kind::Date | Kind::Timestamp { .. }, DatabaseValue::Text(text))
+                if is_zero_in_date(text) =>
+            {
+                let (date, clock) = text.split_once(' ').unwrap_or((text, "00:00:00"));
+                let micros = time(&clock.into()).ok_or(NO_DATE)?;
+                match self.kind {
+                    Kind::Timestamp { places } => put(
+                        format_args!("'{date} {}'", self::clock(micros, places)?),
+                        out,
+                    ),
+                    _ if micros == 0 => put(format_args!("'{date}'"), out),
+                    _ => return Err(LOST_TIME),
+                }
+            }
             (Kind::Date, _) => match instant(cell)? {
                 (days, 0) => put(format_args!("'{}'", DatabaseValue::Date(days)), out),
-                _ => return Err("it would lose its time of day"),
+                _ => return Err(LOST_TIME),
             },
             (Kind::Timestamp { places }, _) => {
                 let (days, micros) = instant(cell)?;
@@ -195,7 +212,7 @@ fn hex(bytes: &[u8], length: Option<usize>, out: &mut String) -> Checked {
 }
 
 /// Example: `1.5e3` becomes `1500`. With an exponent, the literal would be a double.
-pub(super) fn plain_number(text: &str) -> Checked<String> {
+pub(in crate::database) fn plain_number(text: &str) -> Checked<String> {
     let places = Digits::of(text).ok_or(NO_NUMBER)?.places;
     let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
     let digits: String = mantissa.chars().filter(char::is_ascii_digit).collect();
@@ -243,9 +260,15 @@ pub(super) fn as_stored(number: f64, is_single: bool, places: usize) -> f64 {
     }
 }
 
+/// True for a date whose month or day is 0, with or without a time. MySQL holds those.
+pub(in crate::database) fn is_zero_in_date(text: &str) -> bool {
+    is_outside_calendar(text)
+        && text[..10].contains("-00")
+        && matches!(text.as_bytes().get(10), None | Some(b' '))
+}
+
 /// Days since 1970 and microseconds since midnight, in UTC.
 fn instant(cell: &DatabaseValue<'_>) -> Checked<(i32, i64)> {
-    const NO_DATE: &str = "it isn't a date such as 2026-01-31 or 2026-01-31T12:30:00Z";
     let micros = match cell {
         DatabaseValue::Date(days) => i64::from(*days).saturating_mul(DAY_MICROS),
         DatabaseValue::Timestamp(micros) => *micros,
