@@ -243,6 +243,21 @@ def test_a_new_label_of_an_enum_costs_no_row(postgres, node, eventually):
     eventually("the views", lambda: "\n".join(differences(queries, Client(postgres.url()).rows, found)), "", seconds=30)
 
 
+def test_a_view_gets_the_equality_and_the_order_that_its_columns_have_now(postgres, node, eventually):
+    migrate(postgres, "CREATE EXTENSION citext; CREATE TYPE level AS ENUM ('low', 'high'); CREATE TABLE t (id int PRIMARY KEY, level level, code text, mail text)")
+    migrate(postgres, "INSERT INTO t VALUES (1, 'high', 'AT ', 'a@x'), (2, 'low', 'AT', 'A@x')")
+    queries = ["SELECT max(level) AS most, count(DISTINCT mail) AS n FROM t", "SELECT id FROM t WHERE code = 'AT'"]
+    client = capture(node, postgres, "postgres")
+    found = create_views(client, queries)
+    migrate(postgres, "ALTER TYPE level ADD VALUE 'medium' BEFORE 'high'; ALTER TABLE t ALTER code TYPE char(5), ALTER mail TYPE citext; INSERT INTO t VALUES (3, 'medium')")
+
+    def wrong():
+        client.warnings.clear()
+        return "\n".join(differences(queries, Client(postgres.url()).rows, found) + client.warnings)
+
+    eventually("the views", wrong, "", seconds=90)
+
+
 def test_queries_and_views_equal_those_of_mariadb(mariadb, node, eventually):
     migrate(mariadb, f"CREATE TABLE t (id int PRIMARY KEY, {', '.join(MARIADB)}); INSERT INTO t (id) VALUES (0)")
     fill(mariadb, MARIADB, range(1, ROWS + 1))

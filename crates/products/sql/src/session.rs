@@ -40,6 +40,7 @@ mod trash;
 mod trial;
 mod truncate;
 mod undeclared;
+mod undeclared_hints;
 mod upgrade;
 pub(crate) mod values;
 mod widen;

@@ -33,7 +33,7 @@ impl View {
     }
 
     /// True if it would have other DECIMAL columns as a new view.
-    pub(crate) fn lacks_digits(&self) -> bool {
+    fn lacks_digits(&self) -> bool {
         if self.conventions.is_exact || self.flink.is_some() || self.edition == Edition::DataFusion
         {
             return false;

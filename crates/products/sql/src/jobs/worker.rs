@@ -1,5 +1,6 @@
 //! SQL's part of a [worker]. Each view, sink or `INSERT` is a job with one task.
 
+mod databases;
 mod excess;
 mod homes;
 mod jobs;
@@ -23,6 +24,7 @@ use mainstem_security::{Files, Site};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+use self::databases::{Follow, ReadDatabases};
 use self::jobs::{Context, Run};
 use self::migration::Upgrade;
 pub use self::states::StateDisk;
@@ -127,8 +129,11 @@ impl SqlWorker {
         options: WorkerOptions,
         widen: Widen,
         upgrade: Upgrade,
+        follow: Follow,
     ) -> std::io::Result<Self> {
         let thread = ServiceThread::spawn("jobs", ServicePriority::Normal, async move |stop| {
+            let (databases, read_databases) = watch::channel(BTreeSet::new());
+            let following = databases::follow(options.cluster.clone(), read_databases, follow);
             let migrating = migration::run(
                 options.cluster.clone(),
                 options.files.clone(),
@@ -136,8 +141,9 @@ impl SqlWorker {
                 upgrade,
             );
             tokio::select! {
-                _ = Sql::worker(options, widen).run_until(stop) => {} // dropping the sender is the signal
+                _ = Sql::worker(options, widen, databases).run_until(stop) => {} // dropping the sender is the signal
                 never = Box::pin(migrating) => match never {},
+                never = Box::pin(following) => match never {},
             }
             Ok(())
         })?;
@@ -145,10 +151,14 @@ impl SqlWorker {
     }
 }
 
-struct Sql(Rc<Context>);
+struct Sql(Rc<Context>, ReadDatabases);
 
 impl Sql {
-    fn worker(options: WorkerOptions, widen: Widen) -> worker::Worker<Self> {
+    fn worker(
+        options: WorkerOptions,
+        widen: Widen,
+        databases: ReadDatabases,
+    ) -> worker::Worker<Self> {
         let context = Rc::new(Context::new(options, widen));
         let options = &context.options;
         let abilities = Abilities {
@@ -165,7 +175,7 @@ impl Sql {
             is_in_cluster: options.site.is_some(),
         };
         let host = context.host.clone();
-        worker::Worker::new(Self(context), host, joining)
+        worker::Worker::new(Self(context, databases), host, joining)
     }
 }
 
@@ -191,6 +201,7 @@ impl Product for Sql {
         let table = LogTable::open(&cluster, DEFINITIONS).await?;
         let mut following = Following {
             context: self.0.clone(),
+            databases: self.1.clone(),
             position: table.position()?,
             catalog: Catalog::default(),
             keys: SecretKeys::default(),
@@ -211,6 +222,7 @@ impl Product for Sql {
 /// The definitions, while the worker follows them.
 struct Following {
     context: Rc<Context>,
+    databases: ReadDatabases,
     cluster: Cluster,
     table: LogTable,
     /// The catalog has the table's records at least up to here.
@@ -231,6 +243,7 @@ struct Following {
 impl Following {
     async fn read_catalog(&mut self) -> Result<(), Lost> {
         let catalog = Catalog::read(&self.cluster, &self.table, &mut self.keys).await?;
+        databases::announce(&self.databases, &catalog);
         self.catalog = catalog.with_next_jobs();
         self.grouping = self.catalog.grouping();
         self.context.host.set_rosters(self.grouping.rosters.clone());

@@ -3,6 +3,7 @@
 //! A session only changes the definition. A worker of Connect follows it, and reports as a worker of SQL does.
 
 mod drop;
+mod follow;
 mod tables;
 
 use std::time::Instant;

@@ -14,7 +14,8 @@ use mainstem_syntax::statement::{
 };
 use mainstem_views::registry::derive;
 
-use super::undeclared::{Inputs, with_later_columns};
+use super::undeclared::Inputs;
+use super::undeclared_hints::with_later_columns;
 use super::{Session, StatementResult, check_inputs, retention};
 use crate::catalog::definitions::migration::with_nested_text;
 use crate::catalog::definitions::{Catalog, Change, Definition};

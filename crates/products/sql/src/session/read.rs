@@ -18,7 +18,8 @@ use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Emit, ObjectKind};
 
-use super::undeclared::{self, Resolved, with_way_to_text};
+use super::undeclared::Resolved;
+use super::undeclared_hints::{left_out, with_way_to_text};
 use super::write::MARKERS;
 use super::{GLANCE, Session, lakes, named_in, retention};
 use crate::catalog::definitions::next::{Next, Phase};
@@ -286,7 +287,7 @@ impl Session {
                 );
                 gaps.insert(
                     name,
-                    undeclared::left_out(name, catalog, &reports[name]).unwrap_or(general),
+                    left_out(name, catalog, &reports[name]).unwrap_or(general),
                 );
             }
         }

@@ -1,6 +1,7 @@
-//! Rebuilds the views of release 0.5 whose quotients have too few digits. Nobody confirms that, so it must lose nothing, and change no text.
+//! Rebuilds the views of earlier releases whose results differ from those of their query, such as a quotient with too few digits. Nobody confirms that, so it
+//! must lose nothing, and change no text.
 //!
-//! Any other such view keeps its digits, and reports that as its problem.
+//! Any other such view keeps its rules, and reports that as its problem.
 
 use mainstem_dialect::computed::parse;
 use mainstem_syntax::error::SqlError;
@@ -32,7 +33,7 @@ impl Session {
                 Err(error) => tracing::info!(
                     view = name,
                     cause = error.message,
-                    "its quotients keep the digits of release 0.5"
+                    "it keeps the rules of the release that created it"
                 ),
                 Ok(()) => {}
             }
@@ -54,7 +55,11 @@ impl Session {
         let Some(old) = all.get(name).filter(|it| is_candidate(it)) else {
             return Ok(());
         };
-        if !Subject::of((name, old), &all)?.into_view()?.lacks_digits() {
+        if Subject::of((name, old), &all)?
+            .into_view()?
+            .doubt()
+            .is_none()
+        {
             return Ok(());
         }
         check_undisturbed(&[name], &all)?;
@@ -81,10 +86,7 @@ impl Session {
         self.build_beside(name, steps, (&all, &Inferred::default()), initiator)
             .await?;
         self.await_switch(name).await?;
-        tracing::info!(
-            view = name,
-            "it is rebuilt, and its quotients have all their digits"
-        );
+        tracing::info!(view = name, "it is rebuilt with the rules of this release");
         Ok(())
     }
 }

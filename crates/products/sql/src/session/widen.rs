@@ -33,6 +33,9 @@ impl SqlWorker {
             options,
             |cluster, both| Box::pin(async move { session(cluster).widen(both).await }),
             |cluster| Box::pin(async move { session(cluster).upgrade_views().await }),
+            |cluster, sources| {
+                Box::pin(async move { session(cluster).follow_types(&sources).await })
+            },
         )
     }
 }

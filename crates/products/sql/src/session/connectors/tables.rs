@@ -203,7 +203,7 @@ impl Session {
         };
         schema.has_hidden_key = table.has_hidden_key;
         // A `numeric` may have no precision, or less than older records have.
-        let is_decimal = |it: &Column| matches!(it.column_type, ColumnType::Decimal(..));
+        let is_decimal = |it: &Column| matches!(items_of(&it.column_type), ColumnType::Decimal(..));
         if schema.columns.iter().any(is_decimal) {
             let mut wide = schema.clone();
             for record in self.sample(topic).await?.records() {
@@ -273,8 +273,29 @@ impl Session {
 }
 
 /// True if a column keeps its values, and only their rules change. Example: an enum has a new label.
-fn is_refined(old: &ColumnType, new: &ColumnType) -> bool {
-    old != new && old.portable() == new.flat().portable()
+pub(super) fn is_refined(old: &ColumnType, new: &ColumnType) -> bool {
+    old != new && !has_grown(old, new) && old.portable() == new.flat().portable()
+}
+
+/// The type of an array's items, or any other type itself.
+fn items_of(column_type: &ColumnType) -> &ColumnType {
+    match column_type {
+        ColumnType::Array(items) => items,
+        other => other,
+    }
+}
+
+/// True for decimals with other digits than the description gives them. They compute alike, and widen when a value needs it.
+fn has_grown(stored: &ColumnType, described: &ColumnType) -> bool {
+    use ColumnType::Decimal;
+    stored.is_nested() == described.is_nested()
+        && matches!(
+            (items_of(stored), items_of(described)),
+            (
+                Decimal(..) | ColumnType::Domain(Domain::Numeric),
+                Decimal(..)
+            )
+        )
 }
 
 fn keeps_equality(domain: &Domain) -> bool {
@@ -284,8 +305,11 @@ fn keeps_equality(domain: &Domain) -> bool {
 }
 
 /// The columns in which the source that was stored for a table's views differs from the table.
-fn outdated<'a>(stored: Option<&Definition>, now: &'a DescribedTable) -> Vec<(&'a str, Cause)> {
-    use ColumnType::{BigInt, Decimal, Int};
+pub(super) fn outdated<'a>(
+    stored: Option<&Definition>,
+    now: &'a DescribedTable,
+) -> Vec<(&'a str, Cause)> {
+    use ColumnType::{BigInt, Int};
     let Some(stored) = stored
         .filter(|it| it.is_inferred())
         .and_then(|it| it.schema.as_ref())
@@ -300,12 +324,8 @@ fn outdated<'a>(stored: Option<&Definition>, now: &'a DescribedTable) -> Vec<(&'
                 let old = stored.columns.iter().find(|it| it.name == new.field);
                 let cause = match (old.map(|it| &it.column_type), &new.column_type) {
                     (None, _) => Cause::Added,
-                    // These compute alike, and widen when a value needs it.
-                    (Some(Int | BigInt), Int | BigInt)
-                    | (Some(Decimal(..) | ColumnType::Domain(Domain::Numeric)), Decimal(..)) => {
-                        return None;
-                    }
-                    (Some(old), new) if old == new => return None,
+                    (Some(Int | BigInt), Int | BigInt) => return None,
+                    (Some(old), new) if old == new || has_grown(old, new) => return None,
                     // Most tables of release 0.5 have such a column, and its values are as equal as before.
                     (Some(old), ColumnType::Domain(new))
                         if old == new.base() && keeps_equality(new) =>
