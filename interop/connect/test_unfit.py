@@ -121,3 +121,26 @@ def test_a_zero_date_is_before_all_others(node, postgres, mariadb, eventually, c
     eventually("PostgreSQL", lambda: read(postgres, dates), [("-infinity", "0000-00-00", None, "1980-00-00"), ("-infinity", "0000-00-00", None, None)], seconds=60)
     for job in "shop", "to_postgres", "to_mariadb":
         node.run("reconcile", job)
+
+
+KEYS = {"postgres": ("numeric", ["NaN", "Infinity", "1"]), "mariadb": ("date", ["0000-00-00", "1970-01-01", "2026-01-31"])}
+
+
+@pytest.mark.parametrize("kind", KEYS)
+def test_an_odd_key_keeps_its_own_row(request, node, postgres, eventually, kind):
+    server, (column, keys) = request.getfixturevalue(kind), KEYS[kind]
+    insert = f"INSERT {'IGNORE' * (kind == 'mariadb')} INTO t VALUES "
+    migrate(server, f"CREATE TABLE t (k {column} PRIMARY KEY, n int); {insert}" + ", ".join(f"('{key}', {at})" for at, key in enumerate(keys)))
+    client = capture(node, server, kind)
+    views = create_views(client, ["SELECT n FROM t"])
+    postgres.sql("CREATE DATABASE copy")
+    node.sql(f"CREATE SINK copy FROM shop WITH (connector = 'postgres', url = '{postgres.url('copy')}')")
+    for change in "UPDATE t SET n = n + 10", "DELETE FROM t WHERE n = 10", f"{insert} ('{keys[0]}', 20)":
+        migrate(server, change)
+        numbers = [tuple(row) for row in server.sql("SELECT n FROM t ORDER BY n")]
+        eventually(change, lambda: read(postgres, "SELECT n FROM t ORDER BY n"), numbers, seconds=60)
+        texts = [(str(n),) for (n,) in numbers]
+        eventually(change, lambda: (client.rows("SELECT n FROM t"), views("SELECT n FROM t")), (texts, texts), seconds=60)
+    assert not client.warnings
+    for job in "shop", "copy":
+        node.run("reconcile", job)

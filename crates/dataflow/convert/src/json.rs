@@ -134,15 +134,17 @@ fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, InvalidOption>
     let fixed_schema = fixed_schema
         .transpose()
         .map_err(|cause| InvalidOption::new("schema.content", cause.to_string()))?;
+    let is_key = matches!(part, Part::Key);
+    let is_compact = has_envelope && config.boolean("schemas.compact");
     Ok(Box::new(JsonConverter {
-        is_key: matches!(part, Part::Key),
+        is_key,
         has_envelope,
-        is_compact: has_envelope && config.boolean("schemas.compact"),
+        is_compact,
         fixed_schema,
         writer: Writer {
             decimals,
             replaces_null,
-            writes_unfit: false,
+            writes_unfit: is_key && is_compact,
         },
         printed: SchemaCache::default(),
         parsed: BTreeMap::new(),
@@ -270,6 +272,9 @@ impl JsonConverter {
             };
             match (&*name, schema.take()) {
                 ("schema", _) => schema = Some(self.read_schema(json)?),
+                ("payload", Some(schema)) if self.is_key => {
+                    datum = Some(self.reader().key(schema, json)?);
+                }
                 ("payload", Some(schema)) => datum = Some(self.reader().datum(schema, json)?),
                 ("payload", None) => early_payload = Some(json.skip()?),
                 _ => return Err(JsonError::NoEnvelope),

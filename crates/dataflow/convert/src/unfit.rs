@@ -1,6 +1,6 @@
 //! A value that its field can't hold, such as NaN in a decimal or `0000-00-00` in a date. It travels as the database's text, in a [`Value::String`].
 //!
-//! Only compact events and JSON without a schema have room for it. In any other format, its record is a bad one.
+//! Only compact events, their keys and JSON without a schema have room for it. In any other format, its record is a bad one.
 //!
 //! [`Value::String`]: mainstem_plugin::Value::String
 

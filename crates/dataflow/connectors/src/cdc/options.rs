@@ -102,7 +102,7 @@ pub const UNFIT_VALUES: OptionDef = OptionDef::new(
     "unfit.values",
     Choice(&["replace", "text"]),
     "replace",
-    "With `text`, a value that its field can't hold, such as NaN in a decimal, is the database's text. That needs `value.converter.schemas.compact`. Debezium doesn't have this option.",
+    "With `text`, a value that its field can't hold, such as NaN in a decimal, is the database's text. That needs `schemas.compact` for both converters. Debezium doesn't have this option.",
 );
 pub const HEARTBEAT_INTERVAL: OptionDef = OptionDef::new(
     "heartbeat.interval.ms",

@@ -32,7 +32,7 @@ pub struct Rules {
     /// The codes of the skipped operations.
     skipped: Vec<char>,
     pub has_tombstones: bool,
-    /// See [`mainstem_convert::unfit`]. A key has an envelope, so this never applies to its columns.
+    /// See [`mainstem_convert::unfit`].
     pub sends_unfit: bool,
     pub heartbeat: Option<Duration>,
     /// See [`super::descriptions`].

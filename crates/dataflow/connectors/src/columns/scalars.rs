@@ -10,6 +10,7 @@ use std::str::FromStr;
 use arrow_array::timezone::Tz;
 use arrow_array::types::Date32Type;
 use arrow_cast::parse::{Parser, string_to_datetime, string_to_time_nanoseconds};
+use mainstem_rows::scalar::calendar::is_zero_date;
 use mainstem_sinks::{DatabaseValue, Double};
 use mainstem_stdx::float::parse_exact;
 
@@ -127,7 +128,7 @@ pub(crate) fn fixed(cell: DatabaseValue<'_>, length: i32) -> Option<Cow<'_, [u8]
     found.filter(|bytes| bytes.len().try_into() == Ok(length))
 }
 
-/// Infinity is the largest number, as in DuckDB.
+/// Infinity is the largest number, as in DuckDB. MySQL's zero date is `-infinity`, as in SQL.
 pub(crate) fn date(cell: DatabaseValue<'_>) -> Option<i32> {
     match cell {
         DatabaseValue::Date(days) => Some(days),
@@ -135,6 +136,7 @@ pub(crate) fn date(cell: DatabaseValue<'_>) -> Option<i32> {
             Some(if is_negative { -i32::MAX } else { i32::MAX })
         }
         DatabaseValue::Int(days) => days.try_into().ok(),
+        DatabaseValue::Text(text) if is_zero_date(&text) => Some(-i32::MAX),
         // The parser of dates would drop a time of day.
         DatabaseValue::Text(text) if text.contains(':') => {
             let micros = timestamp(DatabaseValue::Text(text))?;
@@ -165,6 +167,7 @@ pub(crate) fn timestamp(cell: DatabaseValue<'_>) -> Option<i64> {
             Some(if is_negative { -i64::MAX } else { i64::MAX })
         }
         DatabaseValue::Int(millis) => millis.checked_mul(1000),
+        DatabaseValue::Text(text) if is_zero_date(&text) => Some(-i64::MAX),
         DatabaseValue::Text(text) => {
             Some(string_to_datetime(&utc()?, &text).ok()?.timestamp_micros())
         }

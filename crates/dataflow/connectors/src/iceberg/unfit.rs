@@ -1,10 +1,11 @@
-//! A value that Iceberg's type can't hold, such as NaN in a decimal or the time 24:00, becomes NULL. A further column gets its exact text.
+//! A value that Iceberg's type can't hold, such as NaN in a decimal or the time 24:00, becomes NULL, and MySQL's zero date `-infinity`.
+//! A further column gets its exact text.
 
 use arrow_schema::DataType;
 use mainstem_convert::unfit::is_allowed;
 use mainstem_plugin::{Datum, Field, Kind, Schema, Value};
 use mainstem_rows::limits::DAY;
-use mainstem_rows::scalar::calendar::is_outside_calendar;
+use mainstem_rows::scalar::calendar::{is_outside_calendar, is_zero_date};
 use mainstem_sinks::{DatabaseValue, TEXT_PREFIX};
 
 use crate::columns::{self, LogicalType, Typed};
@@ -17,7 +18,9 @@ pub(super) fn move_to_texts(row: &mut Datum) {
     let mut added = Vec::new();
     for (field, value) in schema.fields().iter().zip(&mut *values) {
         if let Some(text) = unfit_text(&field.schema, value) {
-            *value = Value::Null;
+            if !is_zero_date(&text) {
+                *value = Value::Null;
+            }
             let name = format!("{TEXT_PREFIX}{}", field.name);
             added.push((
                 Field::new(name, Schema::new(Kind::String).optional()),

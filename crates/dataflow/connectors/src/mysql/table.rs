@@ -102,7 +102,7 @@ impl Table {
         };
         let columns = Vec::from_iter(definition.columns.iter().enumerate().map(|(at, column)| {
             let mut mapping = Mapping::new(config, column);
-            mapping.sends_unfit = rules.sends_unfit && !key.contains(&at);
+            mapping.sends_unfit = rules.sends_unfit;
             let is_in_value = rules.captures_column(&name, &column.name);
             Column {
                 definition: column.clone(),

@@ -67,8 +67,7 @@ impl Table {
             true => Vec::new(),
             false => key_columns(settings, &relation, &entries)?,
         };
-        let sends_unfit = |index| settings.sends_unfit && !key.contains(&index);
-        let key = key.iter().map(|&index| {
+        let key = key.into_iter().map(|index| {
             column(
                 index,
                 mapping(index).unwrap_or_else(|| Mapping::unknown(config)),
@@ -78,10 +77,7 @@ impl Table {
         for (index, RelationColumn { name, .. }) in relation.columns.iter().enumerate() {
             match mapping(index) {
                 _ if !settings.captures_column(&table, name) => {}
-                Some(mapping) => value.push(Column {
-                    sends_unfit: sends_unfit(index),
-                    ..column(index, mapping)
-                }),
+                Some(mapping) => value.push(column(index, mapping)),
                 None => warnings.push(format!(
                     "{table}.{name} is left out, because its type is unknown. Set include.unknown.datatypes=true, or add it to column.exclude.list"
                 )),
@@ -194,7 +190,7 @@ impl Column {
                 true => schema.default.as_ref().unwrap_or(&mapping.zero).clone(),
                 false => Value::Null,
             },
-            sends_unfit: false,
+            sends_unfit: settings.sends_unfit,
             null_warning: nulls::warning(config, table, &name, &schema),
             field: Field::new(&entry.name, schema),
             mapping,

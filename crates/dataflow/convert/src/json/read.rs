@@ -10,7 +10,7 @@ use mainstem_plugin::{Datum, Field, Kind, Schema, Value};
 use super::error::JsonError;
 use super::scanner::{Scanner, expand};
 use crate::entries::deduplicate;
-use crate::{decimal, number};
+use crate::{decimal, number, unfit};
 
 type Result<T = Value> = std::result::Result<T, JsonError>;
 
@@ -25,6 +25,24 @@ impl Reader {
             Some(schema) => self.value(schema, json)?,
             None => schemaless(json)?,
         };
+        Ok(Datum { schema, value })
+    }
+
+    /// Like [`Self::datum`]. The key of a compact event may have [the text of a value](crate::unfit) in a field.
+    pub fn key(self, schema: Option<Arc<Schema>>, json: &mut Scanner) -> Result<Datum> {
+        let has_room = |it: &Field| unfit::is_allowed(&it.schema);
+        let Some(own) = schema
+            .as_ref()
+            .filter(|it| it.fields().iter().any(has_room) && json.peek() == Some(b'{'))
+        else {
+            return self.datum(schema, json);
+        };
+        let value = self.fields(own.fields(), json, |field, json| match field.kind {
+            _ if json.peek() != Some(b'"') || !unfit::is_allowed(field) => self.value(field, json),
+            Kind::Bytes if json.accept(b"\"NaN\"") => Ok("NaN".into()),
+            Kind::Bytes => self.value(field, json),
+            _ => Ok(Value::String(json.string()?.into_owned())),
+        })?;
         Ok(Datum { schema, value })
     }
 

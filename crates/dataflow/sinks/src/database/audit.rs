@@ -151,10 +151,10 @@ impl Audit {
                     let own = indexes
                         .iter()
                         .map(|row| changes[*row].cells[at].in_column(data_type));
-                    let has_texts = table.has_text_column(at);
+                    let may_stand_in = table.has_text_column(at) || table.key.contains(&at);
                     let stand_ins = Vec::from_iter(
                         own.clone()
-                            .map(|it| has_texts.then(|| table.stand_in(at, it))?),
+                            .map(|it| may_stand_in.then(|| table.stand_in(at, it))?),
                     );
                     let cells = Vec::from_iter(
                         own.zip(&stand_ins)

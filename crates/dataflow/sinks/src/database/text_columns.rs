@@ -27,6 +27,7 @@ impl Database {
         let is_needed = |at: &usize| {
             let mut rows = changes.iter().filter(|it| it.action.has_row());
             rows.any(|it| table.stand_in(*at, &it.cells[*at]).is_some())
+                && !table.key.contains(at)
                 && !table.has_text_column(*at)
                 && table.text_column(*at).name.len() <= POSTGRES_NAME_BYTES
         };

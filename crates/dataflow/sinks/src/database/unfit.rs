@@ -98,7 +98,7 @@ impl Table {
         self.find(&text).is_some() && self.columns.iter().all(|it| it.name != text.name)
     }
 
-    /// Two keys could get the same stand-in. And whoever has chosen a narrower type than the sink wants its refusals.
+    /// Two keys could get the same stand-in, unless it is `-infinity`, which MySQL lacks. And whoever has chosen a narrower type than the sink wants its refusals.
     pub(super) fn stand_in(
         &self,
         at: usize,
@@ -107,7 +107,9 @@ impl Table {
         let column = &self.columns[at];
         let own = column.data_type.as_deref()?;
         let value = stand_in(self.dialect, own, cell)?;
-        (!self.key.contains(&at) && is_same(&self.find(column)?.data_type, own)).then_some(value)
+        let is_unique = matches!(value, DatabaseValue::Infinity { .. });
+        ((is_unique || !self.key.contains(&at)) && is_same(&self.find(column)?.data_type, own))
+            .then_some(value)
     }
 
     /// The same table, whose rows also have the texts of these columns.
@@ -120,7 +122,7 @@ impl Table {
     }
 }
 
-/// The table and the rows with their stand-ins and texts. `None` if no column of the statement has a column for its text.
+/// The table and the rows with their stand-ins and texts. `None` if they stay as they are.
 pub(super) fn with_texts<'a>(
     statement: &Statement<'_>,
     rows: &[Row<'a>],
@@ -130,8 +132,20 @@ pub(super) fn with_texts<'a>(
     let columns = Vec::from_iter(
         columns.filter(|at| statement.action.has_row() && table.has_text_column(*at)),
     );
+    let has_stand_in = |at: &&usize| {
+        statement.columns.contains(at)
+            && rows
+                .iter()
+                .any(|row| table.stand_in(**at, &row.cells[**at]).is_some())
+    };
+    let keys = Vec::from_iter(table.key.iter().filter(has_stand_in));
     let row = |Row { change, cells }: &Row<'a>| {
         let mut cells = cells.to_vec();
+        for &&at in &keys {
+            if let Some(stand_in) = table.stand_in(at, &cells[at]) {
+                cells[at] = stand_in;
+            }
+        }
         for at in &columns {
             let unfit = table
                 .stand_in(*at, &cells[*at])
@@ -145,7 +159,8 @@ pub(super) fn with_texts<'a>(
             cells: Cow::Owned(cells),
         }
     };
-    (!columns.is_empty()).then(|| (table.with_texts(&columns), rows.iter().map(row).collect()))
+    (!columns.is_empty() || !keys.is_empty())
+        .then(|| (table.with_texts(&columns), rows.iter().map(row).collect()))
 }
 
 /// As PostgreSQL prints it.

@@ -110,7 +110,9 @@ pub(crate) fn properties(name: &str, definition: &Definition) -> Result<Properti
     }
     // A transform can turn an event into a record with an envelope.
     if own.contains_key("tables.topic")
-        && own.contains_key(COMPACT[1].0)
+        && COMPACT
+            .iter()
+            .all(|it| own.get(it.0).is_some_and(|own| own == it.1))
         && !own.contains_key("transforms")
     {
         own.entry("unfit.values".to_owned())
